@@ -35,11 +35,11 @@ CONTEXT := # from the command line only, never from the environment
 demo: ## recorded screens after a few minutes, then a live PostgreSQL; CONTEXT=NAME: on that cluster instead of one on this machine
 	@demo/run '$(CONTEXT)'
 
-test: ## lints, unit tests, scenes and the core of the live tests; without root or Debian, what needs neither
+test: ## lints, unit tests, scenes and the core of the script and live tests; without root or Debian, what needs neither
 	@tests/all core
 
 PART := # from the command line only
-test-all: root ## the same with all live tests; PART=1/7 to PART=7/7: in parts of under an hour
+test-all: root ## the same with all script and live tests; PART=1/7 to PART=7/7: in parts of under an hour
 	@tests/all all $(PART)
 
 bench: ## measure the plugin against kubectl and the engines' own tools: 30,000 pods, scale-downs, switchovers, migrations

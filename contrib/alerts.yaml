@@ -16,6 +16,13 @@ groups:
         annotations:
           summary: "{{ $labels.namespace }}/{{ $labels.name }} is not healthy"
           description: "Run: kubectl stateful status {{ $labels.name }} -n {{ $labels.namespace }}"
+      - alert: StatefulDeploymentAtRisk
+        expr: stateful_deployment_at_risk == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.namespace }}/{{ $labels.name }} may run two database servers on one PVC"
+          description: "Run: kubectl stateful status -n {{ $labels.namespace }}"
       # Without this rule, a job that has stopped looks like healthy databases.
       - alert: StatefulStatusMissing
         expr: time() - stateful_status_timestamp_seconds > 300 or absent(stateful_healthy)

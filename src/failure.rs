@@ -24,12 +24,14 @@ pub enum FailureKind {
     Unreachable,
     /// `status --check` found warnings or critical findings.
     Findings,
+    /// The shell or command of `debug` has ended with this exit code.
+    Command(u8),
     /// The user or a signal interrupted it.
     Interrupted,
 }
 
 impl FailureKind {
-    /// All kinds, for the test of the documentation.
+    /// All kinds with a fixed code, for the test of the documentation.
     pub const ALL: [Self; 8] = [
         Self::Unexpected,
         Self::Usage,
@@ -52,6 +54,7 @@ impl FailureKind {
             Self::Locked => 6,
             Self::Unreachable => 7,
             Self::Findings => 8,
+            Self::Command(code) => code,
             Self::Interrupted => 130,
         }
     }

@@ -11,7 +11,7 @@ use super::entry::{Entry, Kind};
 use super::fault::{DisplayPath, Fault};
 use super::frame::Portion;
 use super::listing::Listing;
-use super::metadata::is_foreign_root;
+use super::metadata::is_kept;
 use super::root::Root;
 use super::walk::{OnVanished, resolve_hard_links, walk};
 
@@ -133,8 +133,8 @@ fn difference(desired: &Entry, found: &Entry, linked: bool) -> Option<&'static s
         (kind, other) if kind != other => return Some("kind"),
         _ => {}
     }
-    desired
-        .metadata
-        .difference(&found.metadata)
-        .filter(|_| !(is_foreign_root(desired) && is_foreign_root(found)))
+    if is_kept(desired, found) {
+        return None;
+    }
+    desired.metadata.difference(&found.metadata)
 }

@@ -23,6 +23,8 @@ pub enum FaultKind {
     NoSpace,
     /// A permission is missing on the source or on the target.
     Permission,
+    /// Only root could set the owner of a file. Nothing was written.
+    Owner,
     /// The volume contains something that the mover does not copy.
     Unsupported,
     /// The source changed although its writers should be stopped.

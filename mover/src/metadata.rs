@@ -9,6 +9,7 @@ use rustix::io::Errno;
 use super::attribute;
 use super::entry::{Entry, Kind, Metadata};
 use super::fault::Fault;
+use super::owners::may_be_mount_point;
 use super::root::entry_path;
 use super::walk::{ScannedEntry, scan_entry};
 
@@ -20,6 +21,15 @@ pub(super) fn is_foreign_root(entry: &Entry) -> bool {
     entry.path.is_empty() && !euid.is_root() && entry.metadata.owner != euid.as_raw()
 }
 
+/// Returns whether an entry of the target keeps its metadata, because only root could change that:
+/// the root of the volume, and the mount points on a volume that a member has used.
+pub(super) fn is_kept(desired: &Entry, found: &Entry) -> bool {
+    if found.path.is_empty() {
+        return is_foreign_root(desired) && is_foreign_root(found);
+    }
+    !rustix::process::geteuid().is_root() && may_be_mount_point(found)
+}
+
 /// Sets everything that differs from `found`, the current state of the entry.
 pub(super) fn set(
     directory: &OwnedFd,
@@ -27,7 +37,7 @@ pub(super) fn set(
     desired: &Entry,
     found: ScannedEntry,
 ) -> Result<(), Fault> {
-    if is_foreign_root(desired) && is_foreign_root(&found.entry) {
+    if is_kept(desired, &found.entry) {
         return Ok(());
     }
     let path = desired.path.as_slice();

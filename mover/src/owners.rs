@@ -46,7 +46,7 @@ pub(super) fn take_ownership(entries: &mut [Entry], allowed: TakeOwnership) -> R
     Ok(())
 }
 
-fn may_be_mount_point(entry: &Entry) -> bool {
+pub(super) fn may_be_mount_point(entry: &Entry) -> bool {
     entry.metadata.owner == 0 && matches!(entry.kind, Kind::Directory | Kind::File { size: 0, .. })
 }
 
@@ -79,7 +79,7 @@ pub(super) fn check_owners(listing: &Listing, root_entry: &ScannedEntry) -> Resu
             DisplayPath(&entry.path),
             euid.as_raw()
         );
-        return Err(Fault::new(FaultKind::Permission, message));
+        return Err(Fault::new(FaultKind::Owner, message));
     }
     Ok(())
 }

@@ -4,10 +4,10 @@
 use std::collections::BTreeMap;
 
 use crate::model::{
-    Call, Change, Claim, ClaimPolicy, ClaimReference, FENCE_LABEL, HELPER_LABEL, Meta, Namespace,
-    Node, NodeName, OUT_OF_SERVICE_TAINT, Pdb, Pod, PodManagement, RETAINED_LABEL, REVISION_LABEL,
-    Selector, Snapshot, Taint, Uid, UpdateStrategy, Volume, VolumeName, Workload, WorkloadName,
-    keeper_name,
+    Call, Change, Claim, ClaimPolicy, ClaimReference, DATA_ACCEPTED_ANNOTATION, Endpoint,
+    FENCE_LABEL, HELPER_LABEL, Meta, Namespace, Node, NodeName, OUT_OF_SERVICE_TAINT, Pdb, Pod,
+    PodManagement, RETAINED_LABEL, REVISION_LABEL, Selector, Snapshot, Taint, Uid, UpdateStrategy,
+    Volume, VolumeName, Workload, WorkloadName, keeper_name,
 };
 
 /// Applies a call, if it is a change by kubectl. An object that the snapshot lacks is not changed.
@@ -29,7 +29,11 @@ pub(super) fn apply(call: &Call, snapshot: &mut Snapshot) -> Result<(), String> 
                 pod.name() == *name && pod.meta.deleting.is_some()
             });
         }
-        Change::CopyPod { .. } | Change::RestartProxy(_) => {}
+        Change::CopyPod { .. }
+        | Change::RestartProxy(_)
+        | Change::EditTemplate(..)
+        | Change::KeepFileModes(_)
+        | Change::SetFsGroup { .. } => {}
         Change::LabelPod { pod, labels } => relabel(snapshot, pod.as_str(), labels),
         Change::DeleteHelpers { run, with_claims } => {
             let is_helper = |meta: &Meta| meta.labels.get(HELPER_LABEL) == Some(run);
@@ -94,12 +98,22 @@ pub(super) fn apply(call: &Call, snapshot: &mut Snapshot) -> Result<(), String> 
         Change::RetainWhenDeleted(name) => {
             change_set(snapshot, name, |set| set.when_deleted = ClaimPolicy::Retain);
         }
+        Change::AcceptData { set, until } => change_set(snapshot, set, |set| {
+            set.meta
+                .annotations
+                .insert(DATA_ACCEPTED_ANNOTATION.to_owned(), until.to_string());
+        }),
         Change::RemovePartition(name) => change_set(snapshot, name, |set| {
             if let UpdateStrategy::RollingUpdate { partition, .. } = &mut set.update {
                 *partition = 0;
             }
         }),
         Change::Select { service, labels } => select(snapshot, service, labels),
+        Change::Retarget {
+            service,
+            port,
+            target,
+        } => retarget(snapshot, service, *port, *target),
         Change::CreatePdb { name, selector } => create_pdb(snapshot, namespace, name, selector),
         Change::PauseScaledObject(name) => {
             snapshot
@@ -108,6 +122,18 @@ pub(super) fn apply(call: &Call, snapshot: &mut Snapshot) -> Result<(), String> 
         }
     }
     Ok(())
+}
+
+fn retarget(snapshot: &mut Snapshot, name: &str, number: u16, target: u16) {
+    let services = snapshot
+        .services
+        .iter_mut()
+        .filter(|service| service.meta.name == name);
+    for port in services.flat_map(|service| &mut service.ports) {
+        if port.port == number {
+            port.target = target.to_string();
+        }
+    }
 }
 
 fn change_set(snapshot: &mut Snapshot, name: &WorkloadName, change: impl FnMut(&mut Workload)) {
@@ -240,7 +266,7 @@ fn delete_claims(
     Ok(())
 }
 
-/// Sets labels; a StatefulSet that selects the pod then adopts it.
+/// Sets labels; a StatefulSet that selects the pod then adopts it, and Services list it.
 fn relabel(snapshot: &mut Snapshot, name: &str, labels: &BTreeMap<String, String>) {
     for pod in snapshot.pods.iter_mut().filter(|pod| pod.meta.name == name) {
         pod.meta.labels.extend(labels.clone());
@@ -253,6 +279,20 @@ fn relabel(snapshot: &mut Snapshot, name: &str, labels: &BTreeMap<String, String
             .find(adopts)
             .map(Workload::as_owner);
         pod.meta.owners.extend(owner);
+
+        for service in &snapshot.services {
+            if service.selects(pod) {
+                snapshot.endpoints.push(Endpoint {
+                    namespace: pod.meta.namespace.clone(),
+                    service: service.meta.name.clone(),
+                    hostname: Some(name.to_owned()),
+                    pod: Some(pod.name()),
+                    addresses: Vec::from_iter(pod.ip.clone()),
+                    ready: pod.is_ready(),
+                    ..Endpoint::default()
+                });
+            }
+        }
     }
 }
 

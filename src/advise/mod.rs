@@ -156,7 +156,7 @@ impl Checker<'_> {
         if command
             .calls
             .iter()
-            .all(|call| matches!(call, Call::Read(..) | Call::Exec { .. }))
+            .all(|call| matches!(call, Call::Read(..) | Call::Exec { .. } | Call::Line(_)))
         {
             return Verdict::Safe;
         }
@@ -166,7 +166,19 @@ impl Checker<'_> {
         match &command.calls[..] {
             [Call::Plugin(..)] if FROM_JOURNAL.contains(&self.finding.code) => Verdict::Safe,
             [Call::Plugin(_, request)] => self.plan(request),
-            calls => self.simulate(calls),
+            calls => {
+                for call in calls {
+                    if let Call::Plugin(
+                        _,
+                        request @ (Request::ScaleDown { .. } | Request::Debug { .. }),
+                    ) = call
+                        && let refused @ Verdict::Withheld(_) = self.plan(request)
+                    {
+                        return refused;
+                    }
+                }
+                self.simulate(calls)
+            }
         }
     }
 
@@ -181,6 +193,7 @@ impl Checker<'_> {
         };
         let loses_data = |finding: &&MergedFinding| {
             LOST_WITH_POD.contains(&finding.code) && replaces_pods(call)
+                || finding.code == Code::PersistenceFails && stops_server(call)
                 || HARMFUL_START.contains(&finding.code) && starts_member(call)
                 || finding.code == Code::PrimaryRestartsEmpty
                     && matches!(call, Call::Plugin(_, Request::Undo(_)))
@@ -191,6 +204,7 @@ impl Checker<'_> {
         let change = match call {
             Call::Read(..)
             | Call::Exec { .. }
+            | Call::Line(_)
             | Call::Plugin(_, Request::Resume(_) | Request::Undo(_) | Request::EndPause(_)) => {
                 return None;
             }
@@ -273,19 +287,40 @@ fn replaces_pods(call: &Call) -> bool {
         call,
         Call::Change(
             _,
-            Change::DeletePod(_) | Change::MarkOutOfService(_) | Change::RemovePartition(_)
+            Change::DeletePod(_)
+                | Change::MarkOutOfService(_)
+                | Change::RemovePartition(_)
+                | Change::EditTemplate(..)
+                | Change::KeepFileModes(_)
+                | Change::SetFsGroup { .. }
         )
     )
+}
+
+/// Whether a running server may lose the data in its memory.
+fn stops_server(call: &Call) -> bool {
+    replaces_pods(call)
+        || matches!(
+            call,
+            Call::Plugin(
+                _,
+                Request::Adopt { .. }
+                    | Request::Debug { .. }
+                    | Request::Migrate(_)
+                    | Request::Rollout { .. }
+            )
+        )
 }
 
 /// Whether a member that is down may start.
 fn starts_member(call: &Call) -> bool {
     match call {
-        Call::Read(..) | Call::Exec { .. } => false,
+        Call::Read(..) | Call::Exec { .. } | Call::Line(_) => false,
         Call::Plugin(_, request) => {
             matches!(
                 request,
                 Request::Migrate(_)
+                    | Request::Adopt { .. }
                     | Request::Cleanup(_)
                     | Request::Rebuild(_)
                     | Request::Resize { .. }
@@ -294,6 +329,7 @@ fn starts_member(call: &Call) -> bool {
         Call::Change(_, change) => matches!(
             change,
             Change::DeletePod(_)
+                | Change::EditTemplate(..)
                 | Change::DeleteAttachment(_)
                 | Change::Uncordon(_)
                 | Change::MarkOutOfService(_)

@@ -8,13 +8,14 @@ use crate::engine::AcceptedLoss;
 use crate::engines;
 use crate::model::{
     Code, Command, Finding, Gap, Objection, ObjectionKind, Overrides, PodName, Request, Rule,
-    Severity, Snapshot, Subject, Uid,
+    Severity, Snapshot, Subject, Uid, WorkloadName,
 };
 use crate::phrase::text;
 use crate::plan::{Plan, RestartKind, Revert, RunId, StorageChange, VolumeChange};
+use crate::planner::debug::DebugRequest;
 use crate::planner::{
-    self, Candidate, Choice, Cleanup, Method, Migrate, Promote, Refusal, Restart, Situation,
-    Strategy,
+    self, Candidate, Choice, Cleanup, Method, Migrate, Promote, Refusal, Restart, ScaleDown,
+    Situation, Strategy,
 };
 
 /// Adds the command for a switchover to the reason why the primary is not safe to stop, if a
@@ -124,6 +125,37 @@ impl Checker<'_> {
         Situation::new(self.snapshot, set, self.container, self.criteria)
     }
 
+    /// The return to a revision, and its name. A snapshot has no revisions, only their images.
+    fn revert(&self, set: &WorkloadName, word: &str) -> (Revert, String) {
+        let mut name = word.to_owned();
+        let mut images = Vec::new();
+        for pod in &self.snapshot.pods {
+            if pod.revision() == Some(word) {
+                images.extend(pod.containers.iter().map(|own| own.image.clone()));
+            }
+            let is_member = pod
+                .meta
+                .controller()
+                .is_some_and(|owner| owner.uid == *self.set);
+            for earlier in &self.snapshot.earlier_images {
+                if is_member
+                    && earlier.pod_uid == pod.meta.uid
+                    && earlier.number.to_string() == word
+                {
+                    name.clone_from(&earlier.revision);
+                    images.push(earlier.image.clone());
+                }
+            }
+        }
+        let revert = Revert {
+            set: set.clone(),
+            images,
+            passed: Vec::new(),
+            from: None,
+        };
+        (revert, name)
+    }
+
     /// The reasons against a proposal; `None` if it does not apply to any member.
     fn objections(&self, proposal: &Request) -> Option<Vec<Objection>> {
         let situation = self.situation(self.set)?;
@@ -143,6 +175,20 @@ impl Checker<'_> {
             )))
         };
         match proposal {
+            Request::Adopt {
+                pod,
+                from,
+                from_namespace,
+                chown: _,
+            } => {
+                let namespace = from_namespace.as_ref().unwrap_or(situation.namespace());
+                Some(planner::adopt::check_suggestion(
+                    &of_member(pod)?,
+                    pod,
+                    from,
+                    namespace,
+                ))
+            }
             Request::Migrate(pod) => migration(pod, Migrate::default()),
             Request::Rebuild(pod) => migration(
                 pod,
@@ -165,6 +211,19 @@ impl Checker<'_> {
                         .collect(),
                 )
             }
+            Request::ScaleDown { replicas, .. } => {
+                let request = ScaleDown {
+                    to: *replicas,
+                    to_zero: false,
+                    delete_pvcs: false,
+                    overrides: Overrides::default(),
+                    step_timeout: None,
+                    throttle: None,
+                };
+                Some(objections_to(planner::scale_down(
+                    &situation, &request, id, now,
+                )))
+            }
             Request::Promote { to: primary, .. } => {
                 let request = Promote {
                     last_promoted,
@@ -181,28 +240,7 @@ impl Checker<'_> {
                 }
             }
             Request::Rollout { set, revision } => {
-                // A snapshot has no revisions, but the pods have their images.
-                let revert = revision.clone().map(|to| {
-                    let pod = self
-                        .snapshot
-                        .pods
-                        .iter()
-                        .find(|pod| pod.revision() == Some(&to));
-                    let images = pod
-                        .iter()
-                        .flat_map(|pod| &pod.containers)
-                        .map(|one| one.image.clone())
-                        .collect();
-                    (
-                        Revert {
-                            set: set.clone(),
-                            images,
-                            passed: Vec::new(),
-                            from: None,
-                        },
-                        to,
-                    )
-                });
+                let revert = revision.as_ref().map(|word| self.revert(set, word));
                 let rolling = planner::select_pods(&situation, RestartKind::Rollout, None, revert);
                 Some(rollout_objections(
                     &situation,
@@ -242,6 +280,18 @@ impl Checker<'_> {
                         overrides: Overrides::default(),
                     },
                 ))
+            }
+            // The lack of a copy must not hide the only cure. The command then shows another
+            // backup.
+            Request::Debug { pod, .. } => {
+                let request = DebugRequest::default();
+                Some(objections_to(planner::debug::plan(
+                    &of_member(pod)?,
+                    pod,
+                    &request,
+                    id,
+                    now,
+                )))
             }
             Request::HoldRollout(_) => {
                 let rolling = planner::select_pods(&situation, RestartKind::Canary, None, None);

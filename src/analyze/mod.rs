@@ -14,15 +14,6 @@ pub mod report;
 #[cfg(test)]
 pub(crate) mod tests;
 
-pub use facts::grouping::{group_all, group_by_links, group_by_objects};
-pub(crate) use facts::leadership::find_diverged;
-pub(crate) use facts::owners::gitops_owner;
-pub use facts::owners::{PODS_ONLY_OPERATORS, pods_only_operator_hints};
-pub(crate) use facts::reach::volume_nodes_hint;
-pub(crate) use facts::role_reset::is_for_primary;
-pub(crate) use facts::route::{POD_NAME_LABEL, is_for_writes, is_primary_label, is_replica_label};
-pub(crate) use facts::state::{broken_reason, is_kubelet_silent, start_failure};
-
 use itertools::Itertools;
 
 use crate::model::{
@@ -30,12 +21,27 @@ use crate::model::{
     Topology, Uid, Workload, Writes,
 };
 use facts::context::{DatabaseContext, SetContext};
+pub use facts::grouping::{group_all, group_by_links, group_by_objects};
 use facts::index::Index;
 use facts::leadership::ReplicationState;
+pub(crate) use facts::leadership::find_diverged;
+pub(crate) use facts::outside::{
+    claims_left_on, claims_outside_sets, deployed_databases, volumes_on,
+};
+pub(crate) use facts::owners::gitops_owner;
+pub use facts::owners::{PODS_ONLY_OPERATORS, pods_only_operator_hints};
+pub(crate) use facts::reach::volume_nodes_hint;
+pub(crate) use facts::role_reset::is_for_primary;
+pub(crate) use facts::route::{POD_NAME_LABEL, is_for_writes, is_primary_label, is_replica_label};
 use facts::safety::SafetyCheck;
-use facts::state::crash_looping_container;
-use facts::{Facts, copies, ephemeral, head, members, revisions, rows, verdict};
+pub(crate) use facts::state::{
+    broken_reason, crash_looping_container, describe_exit, is_kubelet_silent, last_end,
+    start_failure,
+};
+use facts::{Facts, copies, ephemeral, head, members, revisions, rows, separation, verdict};
+use findings::crash::crashing_container;
 use findings::evidence;
+pub(crate) use findings::storage::usage::is_nearly_full;
 use report::Report;
 
 /// Options of the user that change the findings.
@@ -128,7 +134,7 @@ pub fn witnesses(snapshot: &Snapshot, criteria: &Criteria) -> Vec<Vec<Witness>> 
                 member.pod?,
                 evidence::container(set, member, &recognised.engine)?,
             );
-            let crashes = crash_looping_container(pod, index.now()).is_some();
+            let crashes = crashing_container(set.index, pod).is_some();
             let is_queried = !crashes && index.outputs(pod).any(|output| output.obstacle.is_none());
             Some(Witness {
                 pod: pod.clone(),
@@ -240,6 +246,7 @@ fn analyse(
         &topology,
         criteria.max_lag_bytes,
     ));
+    topology.separation = separation::of(database, &recognised.engine, &topology);
     let replication = ReplicationState::new(database, &topology);
     let of_set = |context| {
         let facts = facts_of(database, context, recognised, &topology, &replication);

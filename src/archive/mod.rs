@@ -12,7 +12,9 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::model::{Answer, ContainerLog, Gap, Obstacle, ProbeOutput, Snapshot, VolumeUsage};
+use crate::model::{
+    Answer, ContainerLog, EarlierImage, Gap, Obstacle, ProbeOutput, Snapshot, VolumeUsage,
+};
 use crate::phrase::Quote;
 use crate::view::json;
 pub use read::{ArchiveError, Contents, read};
@@ -33,6 +35,8 @@ struct Info {
     probes: Vec<ProbeOutput>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     logs: Vec<ContainerLog>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    earlier_images: Vec<EarlierImage>,
 }
 
 impl Info {
@@ -67,6 +71,7 @@ pub(crate) fn write(snapshot: &Snapshot, objects: Vec<Value>) -> Result<String, 
         usage: snapshot.usage.clone(),
         probes: snapshot.probes.clone(),
         logs: snapshot.logs.clone(),
+        earlier_images: snapshot.earlier_images.clone(),
     })?;
     info["apiVersion"] = API_VERSION.into();
     info["kind"] = INFO.into();

@@ -351,6 +351,7 @@ impl Reader {
             snapshot.usage = info.usage;
             snapshot.probes = info.probes;
             snapshot.logs = info.logs;
+            snapshot.earlier_images = info.earlier_images;
             self.contents.is_own = true;
         } else {
             // The time of the file is that of its last copy.

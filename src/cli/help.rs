@@ -10,11 +10,18 @@ const COMMANDS: [(&str, &[&str]); 5] = [
     ("Look", &["status", "exec", "history", "report"]),
     (
         "Roles and pods",
-        &["promote", "restart", "rollout", "scale-down", "scale-up"],
+        &[
+            "promote",
+            "restart",
+            "rollout",
+            "scale-down",
+            "scale-up",
+            "debug",
+        ],
     ),
     (
         "Volumes and nodes",
-        &["migrate", "drain", "resize", "rebuild"],
+        &["migrate", "drain", "resize", "rebuild", "adopt"],
     ),
     ("Unfinished work", &["resume", "undo", "cleanup"]),
     ("Other", &["completion", "options"]),

@@ -16,6 +16,7 @@ use crate::commands::completion::{PROGRAM, VARIABLE};
 use crate::commands::namespace_args::NamespaceArgs;
 use crate::commands::records::{self, Records};
 use crate::commands::{Context, PluginCommand};
+use crate::execute::effects::debug::Shell;
 use crate::failure::{Failure, FailureKind};
 use crate::model::Namespace;
 use crate::phrase::Flags;
@@ -137,6 +138,7 @@ pub fn main(args: Vec<OsString>, now: fn() -> jiff::Timestamp) -> ExitCode {
         ui,
         now,
         records: Records::default(),
+        shell: Shell::default(),
     };
     let outcome = tokio::runtime::Builder::new_current_thread()
         .enable_all()

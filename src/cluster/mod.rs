@@ -14,6 +14,7 @@ mod ownership;
 mod pending;
 mod proxy;
 mod retry;
+mod revisions;
 mod stopwatch;
 mod stored;
 mod usage;
@@ -37,6 +38,7 @@ pub use kubeconfig::KubeconfigEntry;
 pub(crate) use list::Filter;
 pub use list::Scope;
 pub(crate) use ownership::{NamedBy, NodeChange, Ownership, USED_ON_ANNOTATION};
+pub(crate) use revisions::template_of;
 pub(crate) use stopwatch::Stopwatch;
 pub(crate) use stored::{Pv, Pvc, Stored, elements};
 
@@ -70,6 +72,7 @@ pub struct Cluster {
     pending: pending::PendingRequests,
     idle_shells: exec::IdleShells,
     used_nodes: ownership::UsedNodes,
+    former_nodes: ownership::FormerNodes,
     warnings: RefCell<Vec<String>>,
 }
 
@@ -107,6 +110,7 @@ impl Cluster {
             traffic: Cell::default(),
             pending: pending::PendingRequests::default(),
             used_nodes: ownership::UsedNodes::default(),
+            former_nodes: ownership::FormerNodes::default(),
             warnings: RefCell::default(),
             idle_shells: exec::IdleShells::default(),
         })
@@ -134,12 +138,13 @@ impl Cluster {
             traffic: Cell::default(),
             pending: pending::PendingRequests::default(),
             used_nodes: ownership::UsedNodes::default(),
+            former_nodes: ownership::FormerNodes::default(),
             warnings: RefCell::default(),
             idle_shells: exec::IdleShells::default(),
         }
     }
 
-    /// Records what a change has left to the user. It is shown when the run ends.
+    /// Records a warning of an effect, a script or a helper pod. It is shown when the run ends.
     pub(crate) fn warn(&self, warning: String) {
         let mut warnings = self.warnings.borrow_mut();
         if !warnings.contains(&warning) {

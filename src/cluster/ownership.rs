@@ -6,7 +6,7 @@
 //! the status that a kubelet reports, and the pods that have passed admission.
 
 use std::cell::RefCell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Node, PersistentVolume, PersistentVolumeClaim, Pod};
@@ -38,6 +38,10 @@ const EVICTING_TAINTS: [&str; 3] = [
 /// The nodes that a StatefulSet was proven to use, as its namespace, its name and the node. A proof
 /// lasts until the command ends, because a run deletes the pods that have given it.
 pub(super) type UsedNodes = RefCell<BTreeSet<[String; 3]>>;
+
+/// Whether a PV records that a StatefulSet has run on a node, by the key of [`UsedNodes`]. A wait
+/// needs this result in every poll, and it costs a list of all PVs.
+pub(super) type FormerNodes = RefCell<BTreeMap<[String; 3], bool>>;
 
 /// Who has chosen the objects of a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -200,6 +204,21 @@ impl<'a> Ownership<'a> {
         })
     }
 
+    /// Accepts any PV that the user has named as the source of an adoption. A foreign journal
+    /// names nothing for the user.
+    pub(crate) async fn named_volume<'v>(
+        &'v self,
+        read: &'v Pv,
+    ) -> Result<OwnedVolume<'v>, ClusterError> {
+        match self.named_by {
+            NamedBy::User => Ok(OwnedVolume {
+                ownership: self,
+                read,
+            }),
+            NamedBy::ForeignJournal => self.volume(read).await,
+        }
+    }
+
     /// Proves that the database may make a change to a node.
     pub(crate) async fn node<'n>(
         &'n self,
@@ -270,15 +289,25 @@ impl<'a> Ownership<'a> {
             return Ok(true);
         }
 
+        let key = [self.namespace.as_str(), self.name, node].map(str::to_owned);
+        if let Some(&is_recorded) = self.cluster.former_nodes.borrow().get(&key) {
+            return Ok(is_recorded);
+        }
+
         let sets = self.read_sets().await?;
         let volumes = self
             .cluster
             .cluster_scoped::<PersistentVolume>()
             .list()
             .await?;
-        Ok(volumes.iter().any(|volume| {
+        let is_recorded = volumes.iter().any(|volume| {
             volume.annotation(USED_ON_ANNOTATION) == Some(node) && self.is_claimed_by(volume, &sets)
-        }))
+        });
+        self.cluster
+            .former_nodes
+            .borrow_mut()
+            .insert(key, is_recorded);
+        Ok(is_recorded)
     }
 
     /// Fails if a taint would keep the scheduler from placing a created pod on a node.

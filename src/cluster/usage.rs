@@ -72,6 +72,7 @@ fn usage_of(pod: PodStats) -> Vec<VolumeUsage> {
         let free = capacity_bytes.saturating_sub(used_bytes);
         Some(VolumeUsage {
             seconds_until_full: None,
+            largest: None,
             namespace: claim.namespace.into(),
             pod: pod_ref.name.as_str().into(),
             claim: claim.name.into(),

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use futures_util::stream::{self, StreamExt};
 
+use super::cures::{read_earlier_images, read_largest_files};
 use super::migration::{read_attachments, read_unreachable_nodes};
 use super::{Collected, Keep, read};
 use crate::analyze::{Criteria, Witness, witnesses};
@@ -94,6 +95,13 @@ pub async fn read_diagnostics(
         unskip(collected, &[Resource::Events]);
         collected.merge_or_record_gap(Resource::Events, events)?;
         read_logs(cluster, &witnesses, collected).await;
+        Box::pin(read_earlier_images(
+            cluster,
+            &witnesses,
+            &mut collected.snapshot,
+        ))
+        .await;
+        Box::pin(read_largest_files(cluster, &mut collected.snapshot)).await;
     }
     collected.snapshot.sort();
     Ok(())

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use super::{Collected, Probing, ReadRequest, read_recipients, skipped_gap};
 use crate::analyze::{Criteria, group_by_links};
 use crate::cluster::{Cluster, ClusterError};
-use crate::engine::separate_configurations;
+use crate::engine::{FirstLogin, separate_configurations};
 use crate::engines;
 use crate::model::{
     Answer, ContainerName, Database, Gap, Namespace, NodeName, Obstacle, Pod, Probe, ProbeOutput,
@@ -162,6 +162,13 @@ async fn probe_selected(
     progress: &dyn Fn(&str),
 ) {
     let mut queries = pending_probes(snapshot, request);
+    // See `Logins::recall`.
+    queries.retain(|query| {
+        !snapshot
+            .probes
+            .iter()
+            .any(|output| query.has_output(output))
+    });
     queries.extend(super::poolers::pending_probes(snapshot, request));
     let nodes: BTreeSet<NodeName> = members(snapshot)
         .filter_map(|(_, pod)| pod.node.clone())
@@ -278,12 +285,17 @@ async fn run_probes(
     let mut snapshot = Box::pin(send_patiently(cluster, request, queries)).await;
 
     let mut by_namespace: BTreeMap<Namespace, Vec<PendingProbe>> = BTreeMap::new();
-    for query in repeatable {
+    for mut query in repeatable {
         let answer = snapshot
             .probes
             .iter()
             .find(|output| query.has_output(output));
-        if answer.is_some_and(engines::has_withheld_password) {
+        if let Some(output) = answer
+            && engines::has_withheld_password(output)
+        {
+            if FirstLogin::after(&output.answer) == FirstLogin::Rejected {
+                FirstLogin::Rejected.pass_to(&mut query.probe);
+            }
             let namespace = query.pod.meta.namespace.clone();
             by_namespace.entry(namespace).or_default().push(query);
         }
@@ -338,12 +350,23 @@ async fn send_patiently(
         probe: Probing::Within(CONFIGURATION_TIMEOUT),
         ..request.clone()
     };
-    snapshot.probes.retain(|output| !is_cut_off(output));
-    snapshot.merge(Box::pin(send_probes(cluster, &patient, queries)).await);
+    for second in Box::pin(send_probes(cluster, &patient, queries))
+        .await
+        .probes
+    {
+        let is_same =
+            |first: &&mut ProbeOutput| first.pod_uid == second.pod_uid && first.id == second.id;
+        // A second attempt that fails must not discard the role that the first one has read.
+        if has_required_part(&second.answer)
+            && let Some(first) = snapshot.probes.iter_mut().find(is_same)
+        {
+            *first = second;
+        }
+    }
     snapshot
 }
 
-async fn send_probes(
+pub(super) async fn send_probes(
     cluster: &Cluster,
     request: &ReadRequest,
     queries: Vec<PendingProbe>,
@@ -391,14 +414,37 @@ async fn probe_namespace(
                     .await
             };
             let answer = answer.unwrap_or_else(|why| Ok(Answer::Failed(why)));
+            // Slow configurations must not keep the remaining members from being queried.
+            if answer.as_ref().is_ok_and(has_required_part) {
+                shared_timeout.last_answer.set(Instant::now());
+            }
             output(
                 &query,
-                answer.map(|answer| within_budget(answer, &kept_bytes)),
+                answer.map(|answer| within_budget(without_failed_option(answer), &kept_bytes)),
             )
         })
         .buffer_unordered(MAX_CONCURRENT_PROBES)
         .collect()
         .await
+}
+
+/// Whether a probe has reached its optional part, and so has printed the role.
+fn has_required_part(answer: &Answer) -> bool {
+    matches!(answer, Answer::Ended { stdout, .. } if stdout.contains(Script::OPTIONAL_PART))
+}
+
+/// Keeps the role from a probe that was killed in its optional part, by `timeout` or for its
+/// memory.
+fn without_failed_option(answer: Answer) -> Answer {
+    if let Answer::Ended {
+        exit_code, stdout, ..
+    } = &answer
+        && *exit_code != 0
+        && let Some(required) = Script::cut_off(stdout)
+    {
+        return required;
+    }
+    answer
 }
 
 /// Drops large answers once those of all members exceed [`MAX_KEPT_BYTES`]. Small ones are kept, so
@@ -461,13 +507,18 @@ fn pending_probes(snapshot: &Snapshot, request: &ReadRequest) -> Vec<PendingProb
         else {
             continue;
         };
-        let mut probes = if request.configuration {
-            engine.probes_with_configuration(set, pod, &container)
+        let mut probes = if let Some(places) = request.configuration {
+            engine.probes_with_configuration(set, pod, &container, places)
         } else {
             engine.probes(set, pod, &container)
         };
         if request.preconditions {
             probes.extend(engine.precondition_probe(&container));
+        }
+        if let Some(rejected) = &request.rejected_logins {
+            for probe in &mut probes {
+                rejected.state_of(pod).pass_to(probe);
+            }
         }
         queries.extend(probes.into_iter().map(|probe| PendingProbe {
             pod: pod.clone(),
@@ -488,6 +539,23 @@ fn ordinal(pod: &Pod) -> Option<u32> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_probe_that_is_killed_in_its_optional_part_keeps_its_role() {
+        let ended = |exit_code, stdout: &str| Answer::Ended {
+            exit_code,
+            stdout: stdout.to_owned(),
+            stderr: String::new(),
+        };
+        assert_eq!(
+            without_failed_option(ended(137, "primary\n== configuration\nsetting")),
+            ended(0, "primary\n== configuration\n== cut off\n")
+        );
+        assert_eq!(
+            without_failed_option(ended(137, "prim")),
+            ended(137, "prim")
+        );
+    }
 
     #[test]
     fn only_small_answers_are_kept_once_the_memory_is_used_up() {

@@ -1,7 +1,10 @@
 //! Reads a snapshot from a cluster: all kinds of objects concurrently, then queries to the
 //! databases. Unreadable resources become gaps.
 
+mod clients;
+mod cures;
 mod data_loss;
+mod deployments;
 mod diagnostics;
 mod members;
 mod migration;
@@ -16,9 +19,11 @@ use futures_util::stream::{self, StreamExt};
 use serde_json::Value;
 
 use crate::analyze::{
-    PODS_ONLY_OPERATORS, group_all, group_by_objects, members_on, pods_only_operator_hints,
+    PODS_ONLY_OPERATORS, deployed_databases, group_all, group_by_objects, members_on,
+    pods_only_operator_hints,
 };
 use crate::cluster::{Cluster, ClusterError, Filter, Scope};
+use crate::engine::Places;
 use crate::model::{
     Gap, HELPER_LABEL, Namespace, NodeName, Oversized, Pod, PodName, Resource, Snapshot, Workload,
     WorkloadName,
@@ -26,7 +31,10 @@ use crate::model::{
 use crate::phrase::{Text, kubectl, text};
 use crate::plan::{RequiredReads, WorkloadRef, ask_for_nodes_role};
 use crate::wire::{self, Object};
+pub(crate) use clients::Logins;
+pub use clients::RejectedLogins;
 pub use data_loss::measure_data_loss;
+pub use deployments::read_deployments;
 pub use diagnostics::{Diagnostics, read_diagnostics};
 pub(crate) use members::members;
 use members::probe_databases;
@@ -58,9 +66,11 @@ pub struct ReadRequest {
     /// Whether databases are queried.
     pub probe: Probing,
     /// Whether the queries include the state that does not replicate.
-    pub configuration: bool,
+    pub configuration: Option<Places>,
     /// Whether they include the preconditions of a plan.
     pub preconditions: bool,
+    /// The logins that are not repeated. `None` for a change, which tries all ways to log in.
+    pub rejected_logins: Option<RejectedLogins>,
     /// Whether kubelets are queried for the usage of volumes.
     pub usage: bool,
     /// Whether VolumeAttachments, CSINodes and the heartbeats of failed nodes are read.
@@ -82,8 +92,9 @@ impl ReadRequest {
             labels: None,
             node: None,
             probe: Probing::No("not queried".to_owned()),
-            configuration: false,
+            configuration: None,
             preconditions: false,
+            rejected_logins: None,
             usage: false,
             attachments: false,
             container: None,
@@ -157,6 +168,9 @@ pub async fn read_cluster(
             .select(|set| matching.contains(&set.meta.uid));
     }
     if lacks_requested_sets(&collected.snapshot, request) {
+        if !request.names.is_empty() {
+            read_deployments(cluster, &request.scope, keep, &mut collected).await?;
+        }
         Box::pin(read_operator_pods(cluster, request, keep, &mut collected)).await?;
     }
     if !request.hooks {
@@ -599,7 +613,7 @@ fn retain_requested(collected: &mut Collected, request: &ReadRequest) -> Result<
                 missing,
                 &request.scope,
                 &existing,
-                &collected.snapshot.pods,
+                &collected.snapshot,
             )))
         }
     }
@@ -645,7 +659,7 @@ pub fn not_found_message(
     missing: &WorkloadName,
     scope: &Scope,
     existing: &[String],
-    pods: &[Pod],
+    snapshot: &Snapshot,
 ) -> Text {
     let location = match scope {
         Scope::All => "in any namespace".to_owned(),
@@ -667,7 +681,16 @@ pub fn not_found_message(
         "statefulset/{missing} not found {location}{}",
         others
     )];
-    parts.extend(pods_only_operator_hints(pods, Some(missing.as_str())));
+    parts.extend(pods_only_operator_hints(
+        &snapshot.pods,
+        Some(missing.as_str()),
+    ));
+    for database in deployed_databases(snapshot) {
+        let meta = &database.deployment.meta;
+        if meta.name == missing.0 && scope.covers(&meta.namespace) {
+            parts.push(database.describe());
+        }
+    }
     Text::join(&parts, "; ")
 }
 

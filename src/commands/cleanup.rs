@@ -17,8 +17,8 @@ use crate::cluster::{Cluster, ClusterError, RequestMode, Scope};
 use crate::failure::{Failure, FailureKind};
 use crate::model::{
     FENCE_FINALIZER, FENCE_LABEL, HELPER_LABEL, HOLD_FINALIZER, KEEPER_LABEL, Namespace,
-    OUT_OF_SERVICE_TAINT, RELOCATION_TAINT, RETAINED_LABEL, Rule, WorkloadName, kept_claim,
-    relocation_taint_value, split_ordinal,
+    OUT_OF_SERVICE_TAINT, RELOCATION_TAINT, RETAINED_LABEL, Rule, Snapshot, WorkloadName,
+    kept_claim, relocation_taint_value, split_ordinal,
 };
 use crate::phrase::{Text, kubectl, text};
 use crate::plan::{Origin, Run, WorkloadRef};
@@ -47,7 +47,7 @@ pub struct Args {
     pub(super) change: ChangeArgs,
 }
 
-/// Cleans up after migrations and rebuilds.
+/// Cleans up after earlier runs.
 ///
 /// # Errors
 /// If the cleanup is refused, stops or fails.
@@ -94,6 +94,10 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         member,
         overrides: args.allow.overrides(),
         is_unattended: args.change.skips_confirmation(),
+        debugged: found
+            .readable()
+            .filter_map(|run| Some(run.plan.debug_target()?.member.clone()))
+            .collect(),
         stopped_primaries: found
             .readable()
             .flat_map(Run::abandoned_primaries)
@@ -104,6 +108,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         let snapshot = input.read(context, cluster, &criteria).await?;
         let now = (context.now)();
         let situation = input.situation(&snapshot, &criteria)?;
+        require_no_stale_hold(&snapshot, &journals.workload)?;
 
         // If a PVC from which a member has resynced is gone, all members may be in sync, and empty.
         let found = journals
@@ -136,6 +141,30 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         return Ok(());
     }
     Box::pin(change.plan_and_run(workload, &args.allow.overrides(), build_plan)).await
+}
+
+/// No plan may change the pod of another StatefulSet, even an earlier one of the same name.
+fn require_no_stale_hold(snapshot: &Snapshot, workload: &WorkloadRef) -> Result<(), Failure> {
+    let Some(set) = snapshot
+        .workloads
+        .iter()
+        .find(|set| set.meta.uid == workload.uid)
+    else {
+        return Ok(());
+    };
+    let mut pods = snapshot.pods.iter();
+    let Some(pod) = pods.find(|pod| pod.has_stale_hold(set)) else {
+        return Ok(());
+    };
+    let message = format!(
+        "pod/{} is held by a run of a deleted StatefulSet",
+        pod.meta.name
+    );
+    let status = kubectl(
+        "stateful status {} -n {}",
+        &[&set.meta.name, &set.meta.namespace],
+    );
+    Err(Failure::refused(message).hint(text!("{} prints the command that releases it", status)))
 }
 
 /// Whether a namespace is being deleted. It keeps its StatefulSets as long as a pod is held. A dry

@@ -130,7 +130,7 @@ impl NameKind {
         Some(match (arg.get_id().as_str(), placeholder) {
             ("names", _) => Self::StatefulSets,
             ("run", _) => Self::Runs,
-            ("namespace" | "journal_namespace", _) => Self::Namespaces,
+            ("namespace" | "journal_namespace" | "from_namespace", _) => Self::Namespaces,
             ("context", _) => Self::Entry(KubeconfigEntry::Contexts),
             ("cluster", _) => Self::Entry(KubeconfigEntry::Clusters),
             ("user", _) => Self::Entry(KubeconfigEntry::Users),

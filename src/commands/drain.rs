@@ -12,7 +12,7 @@ use super::journal_args::journal_failure;
 use super::migrate::{CopyArgs, Member, Migrations, SETTLE_TIME, parse_node};
 use super::plan_input::{PlanArgs, PlanInput};
 use super::promote::plan_promotion;
-use crate::analyze::DEFAULT_MAX_LAG_BYTES;
+use crate::analyze::{DEFAULT_MAX_LAG_BYTES, claims_left_on, volumes_on};
 use crate::cluster::{Cluster, ClusterError, Scope};
 use crate::collect::{Keep, ReadRequest, read_cluster};
 use crate::execute::Interrupt;
@@ -100,7 +100,16 @@ pub(super) async fn drain(
     let node = &settings.node;
     let earlier = Box::pin(command.resume_unfinished()).await?;
 
-    let (sets, outline) = Box::pin(command.outline()).await?;
+    let snapshot = command.read_objects(true).await?;
+    let (sets, outline) = Box::pin(command.outline(&snapshot)).await?;
+    let other_data = command
+        .require_no_other_data(&snapshot)
+        .and(command.require_no_other_namespace(&snapshot));
+    if let Err(failure) = &other_data
+        && change.applies_changes()
+    {
+        change.context.ui.warn(&failure.message);
+    }
     let plans = outline.plans().collect::<Vec<_>>();
     let blocked = outline.blocked();
     let question = if blocked.is_empty() {
@@ -111,7 +120,7 @@ pub(super) async fn drain(
     let place = format!("in {}", change.cluster.display());
     let draw = |detail, screen: &_| view::outline(&outline, detail, screen);
     let Some(consent) = change.confirm_runs(&outline, &plans, draw, &question, &place)? else {
-        return require_none(&blocked, settings);
+        return require_none(&blocked, settings).and(other_data);
     };
 
     let started = Instant::now();
@@ -127,7 +136,8 @@ pub(super) async fn drain(
     }
 
     // Other pods may have been scheduled on the node before it was cordoned.
-    require_none(&command.remaining().await?, settings).map_err(|failure| {
+    let snapshot = command.read_objects(true).await?;
+    require_none(&command.remaining(&snapshot), settings).map_err(|failure| {
         let again = text!("when they can leave, run {} again", command.command_line());
         let mut members = outline
             .databases
@@ -149,7 +159,9 @@ pub(super) async fn drain(
     if let Some(failure) = earlier {
         return Err(failure);
     }
-    command.report(&outline, started.elapsed())
+    command.require_no_other_data(&snapshot)?;
+    command.report(&outline, started.elapsed())?;
+    command.require_no_other_namespace(&snapshot)
 }
 
 /// Whether a drain is known to have left no member on its node. It changes nothing.
@@ -164,10 +176,8 @@ pub(super) async fn is_finished(
         scope,
         interrupt: &Interrupt::default(),
     };
-    command
-        .remaining()
-        .await
-        .is_ok_and(|members| members.is_empty())
+    let snapshot = command.read_objects(true).await;
+    snapshot.is_ok_and(|snapshot| command.remaining(&snapshot).is_empty())
 }
 
 fn require_none(remaining: &[String], settings: &plan::Drain) -> Result<(), Failure> {
@@ -383,9 +393,8 @@ impl DrainCommand<'_> {
     }
 
     /// Plans for all databases on the node; also returns a StatefulSet of each.
-    async fn outline(&self) -> Result<(Vec<Workload>, Outline), Failure> {
+    async fn outline(&self, snapshot: &Snapshot) -> Result<(Vec<Workload>, Outline), Failure> {
         let change = &self.migrations.change;
-        let snapshot = self.read_objects(true).await?;
         let sets: Vec<Workload> = snapshot
             .databases()
             .into_iter()
@@ -395,7 +404,7 @@ impl DrainCommand<'_> {
             .map(|set| Box::pin(self.preview(set)))
             .buffered(MAX_CONCURRENT_DATABASES);
         let previews = previews.collect::<Vec<_>>().await;
-        let databases = self.isolate_failures(&snapshot, &sets, previews)?;
+        let databases = self.isolate_failures(snapshot, &sets, previews)?;
         let node = self.settings.node.clone();
         let cluster = Some(change.cluster.display().clone());
         Ok((
@@ -403,6 +412,10 @@ impl DrainCommand<'_> {
             Outline {
                 node,
                 cluster,
+                namespace: match &self.scope {
+                    Scope::One(namespace) => Some(namespace.clone()),
+                    Scope::All => None,
+                },
                 for_good: self.settings.for_good,
                 databases,
             },
@@ -656,13 +669,76 @@ impl DrainCommand<'_> {
 
     /// The members that still have a pod on the node, or their data if that must leave: "db-0 in
     /// shop".
-    async fn remaining(&self) -> Result<Vec<String>, Failure> {
-        let snapshot = self.read_objects(true).await?;
-        let members = crate::analyze::members_on(&snapshot, &self.settings.node).into_iter();
-        let remaining = members.filter(|(_, pod)| pod.node.is_some() || self.settings.for_good);
-        Ok(remaining
+    fn remaining(&self, snapshot: &Snapshot) -> Vec<String> {
+        crate::analyze::members_on(snapshot, &self.settings.node)
+            .into_iter()
+            .filter(|(_, pod)| pod.node.is_some() || self.settings.for_good)
             .map(|(_, pod)| format!("{} in {}", pod.meta.name, pod.meta.namespace))
-            .collect())
+            .collect()
+    }
+
+    /// Fails if a node that does not come back has data besides that of its members.
+    fn require_no_other_data(&self, snapshot: &Snapshot) -> Result<(), Failure> {
+        if !self.settings.for_good {
+            return Ok(());
+        }
+        let node = &self.settings.node;
+        if let Some(gap) = snapshot
+            .gap(Resource::Volumes)
+            .or(snapshot.gap(Resource::Claims))
+        {
+            let message = format!("{node} may keep local volumes: {gap}");
+            return Err(Failure::new(FailureKind::Unreachable, message));
+        }
+
+        let claims: Vec<String> = claims_left_on(snapshot, node)
+            .iter()
+            .map(|claim| format!("pvc/{} in {}", claim.meta.name, claim.meta.namespace))
+            .collect();
+        if claims.is_empty() {
+            return Ok(());
+        }
+        let message = format!(
+            "{node} keeps local volumes that `drain` does not move: {}",
+            list(&claims)
+        );
+        Err(Failure::new(FailureKind::Refused, message).hint(
+            "their data is lost with the node: copy it, or give it to a StatefulSet with `adopt`; \
+             delete the PVCs that you do not need",
+        ))
+    }
+
+    /// Fails if a node that does not come back has data outside the namespace of `-n`.
+    fn require_no_other_namespace(&self, snapshot: &Snapshot) -> Result<(), Failure> {
+        let Scope::One(namespace) = &self.scope else {
+            return Ok(());
+        };
+        if !self.settings.for_good {
+            return Ok(());
+        }
+
+        let node = &self.settings.node;
+        let mut claims = Vec::new();
+        for volume in volumes_on(snapshot, node) {
+            if let Some(claim) = &volume.claim
+                && volume.phase == "Bound"
+                && claim.namespace != *namespace
+            {
+                let name = volume.keeper.as_ref().unwrap_or(&claim.name);
+                claims.push(format!("pvc/{name} in {}", claim.namespace));
+            }
+        }
+        if claims.is_empty() {
+            return Ok(());
+        }
+        let message = format!(
+            "{node} keeps local volumes of other namespaces: {}",
+            list(&claims)
+        );
+        Err(Failure::new(FailureKind::Refused, message).hint(text!(
+            "their data is lost with the node; {} includes them",
+            kubectl("stateful drain {} --for-good", &[node])
+        )))
     }
 
     fn report(&self, outline: &Outline, took: Duration) -> Result<(), Failure> {

@@ -10,9 +10,11 @@ use super::namespace_args::parse_single_name;
 use super::plan_input::{PlanInput, find_member};
 use crate::analyze::DEFAULT_MAX_LAG_BYTES;
 use crate::cluster::Cluster;
+use crate::execute::kubectl_exec;
 use crate::failure::{Failure, FailureKind};
 use crate::model::Role;
-use crate::phrase::{kubectl, text};
+use crate::phrase::{kubectl, stateful_exec, text};
+use crate::planner::debug::crash;
 use crate::planner::session::{self, Session};
 
 /// Arguments of `exec`.
@@ -30,7 +32,8 @@ pub struct Args {
     /// The database, for its primary; or one of its pods
     #[arg(value_name = "NAME|POD", required = true, num_args = 1..=2)]
     names: Vec<String>,
-    /// Program to run instead of the client, or flags for the client
+    /// Program to run instead of the client, flags for the client, or a repair: reset-password
+    /// USER, refresh-collation
     #[arg(value_name = "COMMAND", last = true)]
     command: Vec<String>,
     /// Use the replica with the least lag
@@ -75,6 +78,13 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         Failure::new(FailureKind::Refused, why)
             .hint(text!("pass a pod instead; {} lists them", status))
     })?;
+    if let Some(why) = crash(&situation, &pod) {
+        let debug = kubectl("stateful debug {} -n {}", &[&pod, namespace]);
+        return Err(
+            Failure::new(FailureKind::Refused, format!("{pod} does not run: {why}"))
+                .hint(text!("open a shell on its volumes: {}", debug)),
+        );
+    }
     let Session {
         role,
         container,
@@ -86,7 +96,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         )
         .hint(text!(
             "pass a program: {}",
-            kubectl("stateful exec {} -n {}", &[&pod, namespace]).followed_by("-- COMMAND")
+            stateful_exec(&pod, namespace, "COMMAND")
         ))
     })?;
     let role = role.map_or("role unknown", Role::word);
@@ -95,18 +105,8 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         cluster.display()
     ));
 
-    let mut command = Command::new("kubectl");
-    command.args(["exec", "--stdin"]);
-    if context.ui.is_interactive() {
-        command.arg("--tty");
-    }
-    command.args(context.connect.kubectl_flags());
-    command.args([
-        format!("--namespace={namespace}"),
-        format!("--container={container}"),
-        format!("pod/{pod}"),
-    ]);
-    let error = replace_process(command.arg("--").args(remote));
+    let mut command = kubectl_exec(&context.ui, &context.connect, namespace, &pod, &container);
+    let error = replace_process(command.args(remote));
     Err(Failure::new(
         FailureKind::Unexpected,
         format!("cannot start kubectl: {error}"),

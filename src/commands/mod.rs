@@ -1,9 +1,11 @@
 //! The subcommands, one per file.
 
+pub mod adopt;
 pub mod change;
 pub mod cleanup;
 pub mod complete;
 pub mod completion;
+pub mod debug;
 pub mod drain;
 pub mod engine_args;
 pub mod exec;
@@ -27,6 +29,7 @@ use clap::Subcommand;
 use clap::builder::PossibleValuesParser;
 
 use crate::cluster::ConnectArgs;
+use crate::execute::effects::debug::Shell;
 use crate::failure::Failure;
 use crate::model::{Allow, Overrides};
 use crate::ui::Ui;
@@ -43,6 +46,8 @@ pub struct Context {
     pub now: fn() -> jiff::Timestamp,
     /// The result so far, for `-o json`.
     pub records: records::Records,
+    /// The command of `debug`, and its result.
+    pub(crate) shell: Shell,
 }
 
 /// Accepts the names of the engines.
@@ -87,7 +92,9 @@ pub enum PluginCommand {
     Resize(resize::Args),
     /// Give a broken member new volumes, filled from the others
     Rebuild(rebuild::Args),
-    /// Delete the old volumes that `migrate` and `rebuild` have kept
+    /// Start a member with an existing PVC, PV or snapshot
+    Adopt(adopt::Args),
+    /// Delete the old volumes and copies that other commands have kept
     Cleanup(cleanup::Args),
     /// Restart one member at a time, the primary after a switchover
     Restart(restart::RestartArgs),
@@ -101,6 +108,8 @@ pub enum PluginCommand {
     History(runs::HistoryArgs),
     /// Open the database's client on the primary, or run a command there
     Exec(exec::Args),
+    /// Stop a member, and open a shell on its volumes
+    Debug(debug::Args),
     /// Print a shell completion script
     Completion(completion::Args),
 }
@@ -131,9 +140,11 @@ impl PluginCommand {
             Self::Drain(args) => &args.plan.change,
             Self::Resize(args) => &args.rolling.plan.change,
             Self::Rebuild(args) => &args.plan.change,
+            Self::Adopt(args) => &args.plan.change,
             Self::Cleanup(args) => &args.change,
             Self::Restart(args) => &args.args.rolling.plan.change,
             Self::Rollout(args) => &args.args.rolling.plan.change,
+            Self::Debug(args) => &args.plan.change,
             Self::Resume(args) => &args.args.change,
             Self::Undo(args) => &args.args.change,
             Self::Status(_)
@@ -157,6 +168,7 @@ impl PluginCommand {
             Self::Drain(args) => Box::pin(drain::run(args, context)).await,
             Self::Resize(args) => Box::pin(resize::run(args, context)).await,
             Self::Rebuild(args) => Box::pin(rebuild::run(args, context)).await,
+            Self::Adopt(args) => Box::pin(adopt::run(args, context)).await,
             Self::Cleanup(args) => Box::pin(cleanup::run(args, context)).await,
             Self::Restart(args) => Box::pin(restart::restart(args, context)).await,
             Self::Rollout(args) => Box::pin(restart::rollout(args, context)).await,
@@ -164,6 +176,7 @@ impl PluginCommand {
             Self::Undo(args) => Box::pin(runs::undo(args, context)).await,
             Self::History(args) => runs::list(args, context).await,
             Self::Exec(args) => Box::pin(exec::run(args, context)).await,
+            Self::Debug(args) => Box::pin(debug::run(args, context)).await,
             Self::Completion(args) => completion::run(&args, context),
         }
     }

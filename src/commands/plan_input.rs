@@ -8,12 +8,13 @@ use super::change::{Change, ChangeArgs, RBAC_HINT};
 use super::engine_args::EngineArgs;
 use super::journal_args::resume_hint;
 use super::names::{find_one, look_elsewhere};
-use crate::analyze::Criteria;
+use crate::analyze::{Criteria, group_by_objects};
 use crate::cluster::{Cluster, ClusterError, Scope};
 use crate::collect::{
     Collected, Keep, Probing, ReadRequest, probe_members, read_cluster, read_part,
     read_statefulsets,
 };
+use crate::engine::Places;
 use crate::execute::PROBE_TIMEOUT;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{JournalLocation, unfinished_recreations};
@@ -21,7 +22,7 @@ use crate::model::{
     DATABASE_ANNOTATION, Namespace, Obstacle, PodName, Snapshot, Workload, WorkloadName,
 };
 use crate::phrase::{kubectl, list, text};
-use crate::plan::{Origin, Plan, RequiredReads, Timeout, WorkloadRef};
+use crate::plan::{Origin, Plan, RequiredReads, RollingRestart, Timeout, WorkloadRef};
 use crate::planner::Situation;
 
 /// The flags of every command that makes a plan.
@@ -159,7 +160,7 @@ impl PlanInput {
         Ok(read_part(cluster, &request, reads, (context.now)()).await?)
     }
 
-    fn request(
+    pub(super) fn request(
         &self,
         context: &Context,
         cluster: &Cluster,
@@ -176,8 +177,9 @@ impl PlanInput {
             labels: None,
             node: None,
             probe: Probing::Repeatedly(self.probe_timeout),
-            configuration: true,
+            configuration: Some(Places::Exact),
             preconditions: true,
+            rejected_logins: None,
             usage: self.usage,
             attachments: self.attachments,
             container: self.container.clone(),
@@ -228,6 +230,35 @@ impl PlanInput {
             )
         })
     }
+}
+
+/// Removes the StatefulSets that only the answers of repaired members have added to the database of
+/// a rollout, so that it can restore the update strategy. While a ready pod is still to be
+/// replaced, they stay, and [`PlanInput::situation`] refuses: they may depend on that pod.
+pub(super) fn keep_planned_sets(snapshot: &mut Snapshot, rolling: &RollingRestart) {
+    let mut databases = snapshot
+        .workloads
+        .iter()
+        .filter_map(|set| set.database.as_ref());
+    let is_inferred = databases.any(|database| database.is_inferred);
+    let replaces_ready_pod = snapshot.pods.iter().any(|pod| {
+        pod.is_ready()
+            && rolling
+                .pods
+                .iter()
+                .any(|planned| planned.uid == pod.meta.uid)
+    });
+    if !is_inferred || replaces_ready_pod || rolling.storage.is_some() {
+        return;
+    }
+
+    snapshot
+        .workloads
+        .retain(|set| rolling.revisions.contains_key(&set.name()));
+    for set in &mut snapshot.workloads {
+        set.database = None;
+    }
+    group_by_objects(snapshot);
 }
 
 /// Locks and journals must cover the same StatefulSets in every state of the database.

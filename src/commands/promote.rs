@@ -18,7 +18,7 @@ use crate::engine::{AcceptedLoss, SwitchoverPath};
 use crate::execute::effects::network_policies;
 use crate::execute::preflight;
 use crate::failure::{Failure, FailureKind};
-use crate::model::{NodeName, PodName, Snapshot, Workload, WorkloadName, parse_ordinal};
+use crate::model::{NodeName, Overrides, PodName, Snapshot, Workload, WorkloadName, parse_ordinal};
 use crate::phrase::{Text, kubectl, text};
 use crate::plan::{Effect, Goal, Plan, Step, Timeout, WorkloadRef};
 use crate::planner::{
@@ -167,11 +167,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
             Ok(())
         }
         Choice::DependsOnCandidate => {
-            let to = command.choose_candidate(&situation, requested)?;
-            let build_plan = async || command.plan_for_candidate(command.read().await?, &to).await;
-            change
-                .plan_and_run(workload, &request.overrides, build_plan)
-                .await
+            Box::pin(command.promote_candidate(workload, &situation, requested)).await
         }
         Choice::Method(recovery @ Method::Recovery { .. }) => {
             command.recover(workload, &recovery).await
@@ -375,6 +371,53 @@ impl PromoteCommand<'_> {
             self.criteria,
         )
         .unwrap_or(named))
+    }
+
+    async fn promote_candidate(
+        &self,
+        workload: WorkloadRef,
+        situation: &Situation<'_>,
+        requested: Option<&PodName>,
+    ) -> Result<(), Failure> {
+        let to = match self.choose_candidate(situation, requested) {
+            Ok(to) => to,
+            Err(refused) => return Err(self.with_all_obstacles(refused, requested).await),
+        };
+        let build_plan = async || match self.plan_for_candidate(self.read().await?, &to).await {
+            Ok(plan) => Ok(plan),
+            Err(refused) => Err(self.with_all_obstacles(refused, Some(&to)).await),
+        };
+        self.change
+            .plan_and_run(workload, &self.request.overrides, build_plan)
+            .await
+    }
+
+    /// Adds the obstacles of the preflight for the `requested` candidate, or else for the best one.
+    async fn with_all_obstacles(&self, refused: Failure, requested: Option<&PodName>) -> Failure {
+        // Writes are down, and another query of the failed primary would wait for its timeout.
+        if self.request.failover.is_some() {
+            return refused;
+        }
+        let plans_with = async |overrides: Overrides| -> Option<Vec<Plan>> {
+            let request = &Promote {
+                overrides,
+                ..self.request.clone()
+            };
+            let snapshot = self.read().await.ok()?;
+            let situation = self.situation(&snapshot).ok()?;
+            let found = candidates(&situation, request).ok()?;
+            let best = found.iter().find(|candidate| candidate.is_eligible())?;
+            let to = requested.unwrap_or(&best.row.pod);
+            let now = (self.change.context.now)();
+            let plan = promote(&situation, to, request, run_id(now), now).ok()?;
+            Some(vec![plan])
+        };
+        let given = &self.request.overrides;
+        Box::pin(
+            self.change
+                .with_preflight_obstacles(refused, given, plans_with),
+        )
+        .await
     }
 
     /// Starts a cluster without a majority again, after a first run if positions must be read from

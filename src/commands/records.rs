@@ -2,12 +2,14 @@
 //! command passes [`Context::print_result`].
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use itertools::Itertools;
 
 use super::Context;
 use crate::failure::{Failure, FailureKind};
+use crate::model::ClaimName;
 use crate::model::Objection;
 use crate::phrase::{Flags, Text, ToText};
 use crate::plan::{Event, Plan};
@@ -20,6 +22,8 @@ pub struct Records {
     summary: RefCell<Summary>,
     /// A dry run prints one document: its plan, or else the result.
     pub(super) has_printed_plan: Cell<bool>,
+    /// The output of the helper pods that have read PVCs in the latest run.
+    pub(super) inspections: RefCell<BTreeMap<ClaimName, String>>,
 }
 
 impl Context {
@@ -132,6 +136,7 @@ fn failed(so_far: Summary, failure: &Failure, flags: &Flags) -> Summary {
             FailureKind::Unexpected
             | FailureKind::Usage
             | FailureKind::Unreachable
+            | FailureKind::Command(_)
             | FailureKind::Findings => Outcome::Error,
         },
         exit_code: failure.kind.exit_code(),

@@ -11,19 +11,19 @@ use super::Context;
 use super::engine_args::ProbeArgs;
 use super::names::find_all;
 use super::namespace_args::parse_names;
-use crate::advise;
 use crate::analyze::facts::poolers::poolers;
 use crate::analyze::report::Report;
 use crate::analyze::{AnalysedDatabase, Analysis, Criteria, DEFAULT_MAX_LAG_BYTES};
-use crate::archive;
 use crate::cluster::{Cluster, Scope};
 use crate::collect::{
-    Collected, Diagnostics, Keep, ReadRequest, probe_members, read_cluster, read_diagnostics,
+    Collected, Diagnostics, Keep, Logins, ReadRequest, RejectedLogins, probe_members, read_cluster,
+    read_deployments, read_diagnostics,
 };
-use crate::engines;
+use crate::engine::Places;
 use crate::failure::{Failure, FailureKind};
 use crate::model::{Gap, ProbeOutput, Resource, Snapshot, Workload};
 use crate::ui::Written;
+use crate::{advise, archive, engines};
 
 /// Arguments of `report`.
 #[derive(Clone, Debug, clap::Args)]
@@ -72,8 +72,9 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     let names = find_all(&args.names, context, &cluster).await?;
     let scope = context.namespaces.scope(&cluster);
     let request = ReadRequest {
-        configuration: true,
+        configuration: Some(Places::Estimated),
         preconditions: false,
+        rejected_logins: Some(RejectedLogins::default()),
         scope: scope.clone(),
         names,
         labels: None,
@@ -96,6 +97,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         &report_progress,
     )
     .await?;
+    read_deployments(&cluster, &scope, Keep::Objects, &mut collected).await?;
     probe_members(&cluster, &request, &mut collected, &report_progress).await;
     let diagnostics = if args.logs {
         Diagnostics::WithOutput
@@ -106,6 +108,9 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         max_lag_bytes: DEFAULT_MAX_LAG_BYTES,
         engine: request.engine.clone(),
     };
+    Logins::default()
+        .test(&cluster, &request, &criteria, &mut collected.snapshot)
+        .await;
     read_diagnostics(
         &cluster,
         &scope,
@@ -316,6 +321,10 @@ fn is_related(object: &Value, snapshot: &Snapshot, scope: &Scope) -> bool {
     };
     match text("/kind") {
         "StatefulSet" => chosen(text("/metadata/name")),
+        "Deployment" => {
+            let mut with_claims = snapshot.deployments.iter().flatten();
+            with_claims.any(|deployment| deployment.meta.uid.as_str() == text("/metadata/uid"))
+        }
         "Pod"
             if snapshot
                 .probes

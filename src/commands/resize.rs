@@ -11,7 +11,7 @@ use super::restart::RollingArgs;
 use crate::cluster::{Cluster, parse_duration};
 use crate::execute::effects::resize::container_sizes;
 use crate::failure::{Failure, FailureKind};
-use crate::model::{Workload, parse_quantity};
+use crate::model::{Overrides, Workload, parse_quantity};
 use crate::phrase::alternatives;
 use crate::plan::{Resources, RestartKind, StorageChange, VolumeChange, WorkloadRef};
 use crate::planner::{ContainerResize, resize_containers};
@@ -197,7 +197,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     let criteria = plan.engine.criteria(max_lag.0);
     let set = WorkloadRef::of(&workload);
 
-    let build_plan = async || {
+    let plan_with = async |overrides: Overrides| {
         let snapshot = input.read(context, cluster, &criteria).await?;
         let situation = input.situation(&snapshot, &criteria)?;
         let container = situation.server_container().unwrap_or_default();
@@ -206,13 +206,13 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         let request = ContainerResize {
             container,
             to: to.clone(),
-            overrides: args.allow.overrides(),
+            overrides,
             step_timeout: step_timeout.map(to_timeout),
         };
         resize_containers(&situation, &request, &sizes, run_id(now), now)
             .map_err(|refusal| change.refusal_failure(&refusal))
     };
-    change
-        .plan_and_run(set.clone(), &args.allow.overrides(), build_plan)
-        .await
+    let given = args.allow.overrides();
+    let build_plan = async || change.plan_or_all_obstacles(&given, &plan_with).await;
+    change.plan_and_run(set.clone(), &given, build_plan).await
 }

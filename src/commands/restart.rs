@@ -7,7 +7,9 @@ use super::Context;
 use super::change::{Change, Rolling};
 use super::names::find_one;
 use super::namespace_args::parse_single_name;
-use super::plan_input::{PlanArgs, PlanInput, find_database, find_member, to_timeout};
+use super::plan_input::{
+    PlanArgs, PlanInput, find_database, find_member, keep_planned_sets, to_timeout,
+};
 use super::status::Size;
 use crate::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES};
 use crate::cluster::{Cluster, ClusterError, parse_duration};
@@ -325,7 +327,8 @@ pub(super) async fn resume(
         rolling: rolling.clone(),
         overrides: Overrides::Given(words.collect()),
     };
-    let snapshot = input.read(change.context, change.cluster, criteria).await?;
+    let mut snapshot = input.read(change.context, change.cluster, criteria).await?;
+    keep_planned_sets(&mut snapshot, rolling);
     let rolling = Rolling {
         change,
         input,

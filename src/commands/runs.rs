@@ -1,23 +1,25 @@
 //! `resume`, `undo` and `history`: earlier runs.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use itertools::Itertools;
 
 use super::Context;
+use super::adopt::Rebuilds;
 use super::change::{Change, ChangeArgs, warn_foreign};
 use super::journal_args::{JournalArgs, journal_failure, resume_hint, warn_unreadable_journals};
 use super::migrate::Migrations;
 use super::names::find_all;
 use super::plan_input::{find_database, find_workload};
-use crate::cluster::{Cluster, Scope};
+use crate::cluster::{Cluster, Scope, parse_duration};
 use crate::collect::read_statefulsets;
 use crate::execute::Interrupt;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{self, JournalLocation, Journals, StoredRun, StoredRuns};
 use crate::phrase::{self, kubectl, text};
 use crate::plan::{
-    Drain, Goal, Origin, Plan, Run, RunStatus, Sequence, Stage, VolumeChoice, WorkloadRef,
+    Drain, Goal, Origin, Plan, Run, RunStatus, Sequence, Stage, Timeout, VolumeChoice, WorkloadRef,
 };
 use crate::ui::{Ui, Written};
 use crate::view::plan::{self, Detail};
@@ -38,8 +40,17 @@ pub struct Args {
     /// to more than one
     #[arg(long, value_enum, value_name = "old|new|current")]
     volume: Option<VolumeChoice>,
+    /// Timeout of each query to the database in a pod [default: that of the run]
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    probe_timeout: Option<Duration>,
     #[command(flatten)]
     pub(super) change: ChangeArgs,
+}
+
+impl Args {
+    fn probe_timeout(&self) -> Option<Timeout> {
+        Some(Timeout::seconds(self.probe_timeout?.as_secs().max(1)))
+    }
 }
 
 /// Arguments of `resume`.
@@ -125,7 +136,7 @@ pub async fn resume(args: ResumeArgs, context: &Context) -> Result<(), Failure> 
         cluster: &cluster,
         args: &args.change,
         unverified: false,
-        probe_timeout: None,
+        probe_timeout: args.probe_timeout(),
         snapshot: false,
         supersedes: None,
         origin: Origin::Own,
@@ -185,6 +196,8 @@ async fn resume_selected(
         Box::pin(change.resume(&run, &allow.overrides(), args.volume, journals, interrupt)).await?;
     }
 
+    // The remaining runs of a sequence take their timeout from this plan.
+    run.plan.probe_timeout = change.probe_timeout.or(run.plan.probe_timeout);
     let Some(sequence) = &run.plan.part_of else {
         return Ok(());
     };
@@ -293,6 +306,14 @@ async fn continue_sequence(
         Sequence::Migration { pod, options } => {
             Box::pin(migrations(options).migrate(&workload().await?, pod, interrupt)).await
         }
+        Sequence::Adoption { replicas } => {
+            let change = &Change {
+                probe_timeout: plan.probe_timeout,
+                ..*change
+            };
+            let rebuilds = Rebuilds::new(change, plan, replicas, allow.overrides());
+            Box::pin(rebuilds.run(journals, interrupt)).await
+        }
         Sequence::Drain(drain) => {
             let scope = drain_scope(plan, drain);
             Box::pin(super::drain::drain(
@@ -322,7 +343,7 @@ pub async fn undo(args: UndoArgs, context: &Context) -> Result<(), Failure> {
         cluster: &cluster,
         args: &args.change,
         unverified: false,
-        probe_timeout: None,
+        probe_timeout: args.probe_timeout(),
         snapshot: false,
         supersedes: None,
         origin: Origin::Own,
@@ -347,8 +368,14 @@ pub async fn undo(args: UndoArgs, context: &Context) -> Result<(), Failure> {
     // An abandoned run is selected and refused: its changes stay, so the run before it is not the
     // latest change.
     let is_in_effect = |run: &Run| {
+        // The undo of an adoption includes the rebuilds that have followed it.
+        let follows_adoption = matches!(run.plan.part_of, Some(Sequence::Adoption { .. }))
+            && matches!(run.plan.goal, Goal::Migrate { .. });
+        // The copy of `debug` is kept, so a user who names its run can restore it again.
+        let can_repeat = args.run.is_some() && run.restorable().is_some();
         !matches!(run.plan.goal, Goal::Undo { .. })
-            && !matches!(run.status(), RunStatus::Undone { .. })
+            && (can_repeat || !matches!(run.status(), RunStatus::Undone { .. }))
+            && (run.is_unfinished() || !follows_adoption)
     };
     let run = select_run(
         &context.ui,
@@ -374,7 +401,8 @@ pub async fn undo(args: UndoArgs, context: &Context) -> Result<(), Failure> {
         };
         return Err(Failure::refused(message).hint(hint));
     }
-    if run.is_closed() && !run.has_nothing_to_revert() {
+    // The return to a copy of `debug` is planned from the current state, whatever was abandoned.
+    if run.is_closed() && !run.has_nothing_to_revert() && run.restorable().is_none() {
         return Err(Failure::new(
             FailureKind::Usage,
             format!("run {} was abandoned, and cannot be undone", run.plan.id),
@@ -729,7 +757,12 @@ async fn select_run(
             })
     })?;
     if !is_eligible(&run) {
-        return Err(none(format!("run {} cannot be {action}", chosen.id)));
+        let why = match run.status() {
+            RunStatus::Undone { .. } => ": it is already undone",
+            RunStatus::Abandoned => ": it was abandoned",
+            RunStatus::Open | RunStatus::Stopped { .. } | RunStatus::Finished => "",
+        };
+        return Err(none(format!("run {} cannot be {action}{why}", chosen.id)));
     }
     journals.location = chosen.location;
     Ok(run)

@@ -10,7 +10,7 @@ use super::status::Size;
 use crate::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES};
 use crate::cluster::{Cluster, parse_duration};
 use crate::failure::{Failure, FailureKind};
-use crate::model::Snapshot;
+use crate::model::{Overrides, Snapshot};
 use crate::plan::{Plan, WorkloadRef};
 use crate::planner::{ScaleDown, scale_down};
 
@@ -108,13 +108,17 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         throttle: args.throttle,
     };
     let build_plan = async || {
-        build_plan(
-            &change,
-            &input,
-            &criteria,
-            &request,
-            &input.read(context, &cluster, &criteria).await?,
-        )
+        let snapshot = input.read(context, &cluster, &criteria).await?;
+        let plan_with = async |overrides: Overrides| {
+            let request = ScaleDown {
+                overrides,
+                ..request.clone()
+            };
+            build_plan(&change, &input, &criteria, &request, &snapshot)
+        };
+        change
+            .plan_or_all_obstacles(&request.overrides, plan_with)
+            .await
     };
     change
         .plan_and_run(

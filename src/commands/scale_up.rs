@@ -12,7 +12,7 @@ use crate::cluster::{Cluster, parse_duration};
 use crate::engines;
 use crate::execute::effects::pod_template;
 use crate::failure::{Failure, FailureKind};
-use crate::model::Pod;
+use crate::model::{Overrides, Pod};
 use crate::plan::WorkloadRef;
 use crate::planner::{ScaleUp, scale_up, unverified_objection};
 
@@ -112,7 +112,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     };
     let server = engines::container(engine, &workload, &template, input.container.as_deref());
 
-    let build_plan = async || {
+    let plan_with = async |overrides: Overrides| {
         let snapshot = input.read(context, &cluster, &criteria).await?;
         let replicas = input.situation(&snapshot, &criteria)?.replicas();
         if replicas >= to {
@@ -128,7 +128,6 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
             }
             Some(_) | None => Vec::new(),
         };
-        let overrides = args.allow.overrides();
         let step_timeout = args.step_timeout.map(to_timeout);
         let request = ScaleUp {
             to,
@@ -155,7 +154,9 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
             change.refusal_failure(&refusal)
         })
     };
+    let given = args.allow.overrides();
+    let build_plan = async || change.plan_or_all_obstacles(&given, &plan_with).await;
     change
-        .plan_and_run(workload_ref.clone(), &args.allow.overrides(), build_plan)
+        .plan_and_run(workload_ref.clone(), &given, build_plan)
         .await
 }

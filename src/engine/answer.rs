@@ -12,6 +12,9 @@ pub(crate) const REMOVED: &str = "(removed)";
 /// Longer error messages are truncated: they are shown in one cell, or at the end of a line.
 const MAX_REASON_CHARS: usize = 160;
 
+/// The exit code of `login_rejected` in a probe.
+const LOGIN_REJECTED_EXIT_CODE: i32 = 76;
+
 /// Returns the output of probe `id` in `pod`. The output of a failed command may be incomplete, so
 /// it is not used.
 pub(crate) fn stdout_of<'a>(
@@ -36,24 +39,20 @@ pub(crate) fn stdout_of<'a>(
 
 /// Whether a server has refused the login of a probe.
 pub(super) fn is_rejected_login(answer: &Answer) -> bool {
-    const REJECTIONS: [&str; 11] = [
-        "authentication failed",
-        "access denied for user",
-        "wrongpass invalid",
-        "noauth authentication",
-        "pg_hba.conf",
-        "fatal:  role \"",
-        "insecure transport",
-        "too many clients",
-        "too many connections",
-        "remaining connection slots",
-        "max number of clients",
-    ];
-    let Answer::Ended { stdout, stderr, .. } = answer else {
+    matches!(answer, Answer::Ended { exit_code, .. } if *exit_code == LOGIN_REJECTED_EXIT_CODE)
+}
+
+/// Whether a probe has failed in a way that counts towards the lockout of an account.
+pub(crate) fn is_rejected_password(answer: &Answer) -> bool {
+    let Answer::Ended {
+        exit_code: 1..,
+        stderr,
+        ..
+    } = answer
+    else {
         return false;
     };
-    let text = format!("{stdout}{stderr}").to_ascii_lowercase();
-    REJECTIONS.iter().any(|words| text.contains(words))
+    stderr.contains("authentication failed") || stderr.contains("Access denied for user")
 }
 
 /// Describes a failed command by its exit code and error message.

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::hash::BuildHasher;
 
 use super::answer::stdout_of;
+use super::first_login::NOTICE;
 use super::operation::Definition;
 use super::script::probe_argv;
 use crate::model::{
@@ -20,6 +21,15 @@ const BEGIN: &str = Script::OPTIONAL_PART;
 const END: &str = "== end\n";
 
 const MAX_NAME_BYTES: usize = 200;
+
+/// How well a query determines the [`crate::model::Place`] of each entry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Places {
+    /// For a report, which must be cheap and start no server. The script gets `$estimates_places`.
+    Estimated,
+    /// For a plan and its run.
+    Exact,
+}
 
 /// An engine's part in keeping the configuration. The arguments of its operations are entries in
 /// the form of [`EntryKey::word`].
@@ -58,6 +68,8 @@ pub(crate) struct MemoryKeeper {
     /// Sets the entries of that file, if it exists, and deletes it. Without arguments. Writes may
     /// be paused, so it skips an entry that the server rejects: the last step reports that.
     pub(crate) restore: Definition,
+    /// The name of the entry that makes writes depend on replicas.
+    pub(crate) required_replicas: Option<&'static str>,
 }
 
 impl Definition {
@@ -72,21 +84,52 @@ impl Definition {
 
 impl Configurator {
     /// Lets the right one of the probes of a member also print its configuration.
-    pub(super) fn extend(&self, workload: &Workload, probe: &mut Probe) {
+    pub(super) fn extend(&self, workload: &Workload, pod: &Pod, places: Places, probe: &mut Probe) {
         if probe.id != self.probe || Script::of(&probe.argv).is_none() {
             return;
         }
         let added = probe_argv(&(self.script)(workload, &probe.container), &[]);
+        let estimates = match places {
+            Places::Estimated => "yes",
+            Places::Exact => "",
+        };
+        let initialized = initialized_before_restart(pod, &probe.container)
+            .map(|time| time.as_second().to_string())
+            .unwrap_or_default();
+        let run_first = match places {
+            Places::Estimated => format!(
+                "{{ part_errors=$(first_part \"$@\" 2>&1 >&4); }} 4>&1\n\
+                 part_code=$?\nprintf %s \"$part_errors\" >&2\n\
+                 case $part_errors in *'{NOTICE}'*) first_login=rejected ;; esac"
+            ),
+            Places::Exact => "first_part \"$@\"\npart_code=$?".to_owned(),
+        };
         // `||` or `&&` after a subshell would disable `set -e` in it.
         probe.argv[2] = format!(
             "first_part() (\n{}\n)\nsecond_part() (\n\
-             {}\n)\nfirst_part \"$@\"\n\
-             part_code=$?\n[ \"$part_code\" = 0 ] || exit \"$part_code\"\n\
+             estimates_places={estimates} initialized_seconds={initialized}\n\
+             {}\n)\n{run_first}\n[ \"$part_code\" = 0 ] || exit \"$part_code\"\n\
              printf '{BEGIN}'\nsecond_part \"$@\" 2>/dev/null\n\
              part_code=$?\n[ \"$part_code\" != 0 ] || printf '{END}'",
             probe.argv[2], added[2]
         );
     }
+}
+
+/// When the init containers of a pod ended, if `container` has restarted since. Its server may then
+/// have read a file in an emptyDir that somebody has edited.
+fn initialized_before_restart(pod: &Pod, container: &ContainerName) -> Option<jiff::Timestamp> {
+    let state = pod
+        .container_states
+        .iter()
+        .find(|state| state.name == *container)?;
+    if state.restarts == 0 {
+        return None;
+    }
+    pod.conditions
+        .iter()
+        .find(|condition| condition.kind == "Initialized")?
+        .since
 }
 
 /// Moves the configurations in the outputs of probes to outputs of their own, and replaces each

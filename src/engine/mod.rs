@@ -6,9 +6,12 @@
 
 pub(crate) mod addition;
 pub(crate) mod answer;
+pub(crate) mod clients;
 pub(crate) mod condition;
 pub(crate) mod configuration;
+pub(crate) mod data_directory;
 pub(crate) mod fingerprint;
+mod first_login;
 mod masking;
 pub(crate) mod operation;
 pub(crate) mod peers;
@@ -28,15 +31,17 @@ pub(crate) mod unserved;
 pub(crate) mod voting_group;
 
 use crate::model::{
-    Answer, ContainerName, Obstacle, Pod, PodName, Probe, ProbeOutput, Topology, Verdict, Workload,
+    Answer, ContainerName, DumpMethod, Obstacle, Pod, PodName, Probe, ProbeOutput, Topology,
+    Verdict, Workload,
 };
 use crate::plan::EngineCheck;
-use fingerprint::Recognition;
-
 pub(crate) use addition::Joining;
 pub use addition::{Addition, AdditionMethod, AdditionRequest, OldVolume};
-pub use configuration::separate_configurations;
+pub use clients::Trouble;
+pub use configuration::{Places, separate_configurations};
 pub use fingerprint::Evidence;
+use fingerprint::Recognition;
+pub use first_login::FirstLogin;
 pub use operation::IdLookup;
 pub(crate) use operation::Operations;
 pub use promotion::{
@@ -92,6 +97,10 @@ pub struct Engine {
     pub(crate) without_free_text: fn(&str, &str) -> Option<String>,
     /// The command of `exec`; see [`Console`].
     pub(crate) console: Console,
+    pub(crate) clients: clients::Clients,
+    /// Set if its servers replicate only when they are configured to. Such pods may be no database
+    /// together, and a dump is the way out.
+    pub(crate) dump: Option<DumpMethod>,
 
     /// The commands that its steps run.
     pub(crate) operations: Operations,
@@ -106,6 +115,8 @@ pub struct Engine {
     pub addition: AdditionMethod,
     pub(crate) removal: RemovalMethod,
     pub(crate) resync: Resync,
+    /// `None` if even a single server may have its name in its data: it adopts only its own.
+    pub(crate) data_format: Option<data_directory::DataFormat>,
     /// Switchover and failover; `None` if `promote` does not support them.
     pub promoter: Option<Promoter>,
     pub leader_transfer: LeaderTransfer,
@@ -185,6 +196,8 @@ impl Engine {
         },
         without_free_text: |_, _| None,
         console: |_, _, _| None,
+        clients: clients::Clients::PORTS_ONLY,
+        dump: None,
         operations: Operations::NONE,
         conditions: &[],
         precondition_probe: None,
@@ -193,6 +206,7 @@ impl Engine {
         addition: AdditionMethod::BY_TEMPLATE,
         removal: RemovalMethod::Manual("remove it with the engine's own commands first"),
         resync: Resync::Never("it is unknown whether an empty member resyncs from the others"),
+        data_format: None,
         promoter: None,
         leader_transfer: LeaderTransfer::Unknown,
         recovery: |_, _| None,
@@ -237,11 +251,12 @@ impl Engine {
         workload: &Workload,
         pod: &Pod,
         container: &ContainerName,
+        places: Places,
     ) -> Vec<Probe> {
         let mut probes = self.probes(workload, pod, container);
         if let Some(configurator) = &self.configurator {
             for probe in &mut probes {
-                configurator.extend(workload, probe);
+                configurator.extend(workload, pod, places, probe);
             }
         }
         probes

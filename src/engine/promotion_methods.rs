@@ -160,6 +160,8 @@ pub struct FailoverDetails {
     pub redirect: Redirect,
     /// `None` if the failed primary needs no step to become a replica.
     pub rejoin: Option<Rejoin>,
+    /// The last step, which only warns. Neither clients nor members wait for it.
+    pub verify: Option<Step>,
 }
 
 /// A primary that does not respond starts again with the volumes of the candidate.
@@ -167,6 +169,8 @@ pub struct FailoverDetails {
 pub struct FailoverByExchangeDetails {
     pub unreplicated: Unreplicated,
     pub takeover: Takeover,
+    /// See [`FailoverDetails::verify`].
+    pub verify: Option<Step>,
 }
 
 /// All members are made to replicate from one. A repair has only the steps `promote` and `after`.

@@ -7,6 +7,7 @@ use super::{
     FailedPrimary, MemberServer, ProbeAnswers, Promotion, PromotionRequest, RepairRequest,
 };
 use crate::model::{Objection, Rule};
+use crate::phrase::{Text, few, text};
 
 /// The state of a server that can be promoted.
 pub(crate) trait Replication: Sized {
@@ -200,6 +201,17 @@ pub(crate) fn not_most_advanced(other: &str, reason: String) -> Objection {
         .fix(format!("use --to {other}"))
 }
 
+/// The note on the replicas whose login could not be tested, if there are any.
+pub(crate) fn describe_untested_logins(replicas: &[&str]) -> Option<Text> {
+    if replicas.is_empty() {
+        return None;
+    }
+    Some(text!(
+        "not checked: a new replication login of {}",
+        few(replicas)
+    ))
+}
+
 /// Refuses a candidate that the other members could not find again after its restart.
 pub(crate) fn check_dns_name(candidate: &MemberServer) -> Option<Objection> {
     if candidate.host.is_some() {
@@ -211,8 +223,8 @@ pub(crate) fn check_dns_name(candidate: &MemberServer) -> Option<Objection> {
             .permanent(format!("{name} has no DNS name in the governing Service"))
             .requirement("the other members need a stable DNS name to connect to it")
             .fix(format!(
-                "the Service in spec.serviceName must exist, be headless and select {name}; if \
-                 {name} is not ready, set publishNotReadyAddresses there"
+                "the Service in spec.serviceName must exist and select {name}; if {name} is not \
+                 ready, set publishNotReadyAddresses there"
             )),
     )
 }

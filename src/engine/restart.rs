@@ -14,7 +14,8 @@ pub struct Restart {
     /// Plans the step that takes a member out of service before a restart, if its shutdown does not
     /// do that. A new pod serves again.
     pub drain: fn(&ProbeAnswers<'_>, &MemberServer) -> Option<Step>,
-    /// Plans the steps that make the replicas of a member reconnect, once it is ready again.
+    /// Plans the steps for a member that is ready again: they check its data, or make its replicas
+    /// reconnect.
     pub reconnect: fn(&ProbeAnswers<'_>, &RemovalRequest<'_>) -> Vec<Step>,
     /// Why the other members may lose data if a member whose node is down starts again with its
     /// volumes.
@@ -47,6 +48,8 @@ impl Restart {
 pub struct Maintenance {
     /// Reasons not to take the member down.
     pub objections: Vec<Objection>,
+    /// Steps that write large files. A migration runs them before its copy.
+    pub early: Vec<Step>,
     /// Steps before it is taken down.
     pub before: Vec<Step>,
     /// Checks that the member has rejoined. Its pod may become ready only after the steps in

@@ -29,6 +29,7 @@ ok() { result ok "$@"; exit 0; }
 again() { result again "$@"; exit 1; }
 failed() { result failed "$@"; exit 1; }
 unknown() { result unknown "$@"; exit 1; }
+login_rejected() { failed "$@"; }
 no_client() { failed "$@"; }
 no_credentials() { failed "$@"; }
 no_setting() { failed "missing setting $1"; }

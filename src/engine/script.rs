@@ -9,6 +9,7 @@ const CHANGE_PRELUDE: &str = include_str!("result.sh");
 /// last three.
 const PROBE_PRELUDE: &str = r#"failed() { printf '%s\n' "$*" >&2; exit 1; }
 again() { failed "$@"; }
+login_rejected() { printf '%s\n' "$*" >&2; exit 76; }
 no_client() { printf '%s\n' "$*" >&2; exit 127; }
 no_credentials() { printf '%s\n' "$*" >&2; exit 77; }
 no_setting() { printf 'missing setting %s\n' "$1" >&2; exit 78; }
@@ -16,7 +17,7 @@ no_setting() { printf 'missing setting %s\n' "$1" >&2; exit 78; }
 
 /// With a read-only root file system, only this is writable. Old versions of bash need it for
 /// here-documents.
-const SET_TMPDIR: &str = "export TMPDIR=/dev/shm\n";
+pub(super) const SET_TMPDIR: &str = "export TMPDIR=/dev/shm\n";
 
 /// Builds the command of a script that changes nothing.
 pub(crate) fn probe_argv(script: &str, args: &[&str]) -> Vec<String> {

@@ -8,6 +8,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use crate::engine::answer::{self, identifier};
+use crate::engine::data_directory::DataFormat;
 use crate::engine::fingerprint::Fingerprint;
 use crate::engine::peers::{self, Peer};
 use crate::engine::script::single_probe;
@@ -44,12 +45,10 @@ export CLICKHOUSE_USER="${user:-default}" CLICKHOUSE_PASSWORD="$password"
 query() { clickhouse-client --connect_timeout 2 --query "$1"; }
 print_section version query 'SELECT version()' || {
   code=$?
-  if [ -z "$password" ]; then
-    case $(query 'SELECT 1' 2>&1 </dev/null) in
-      *AUTHENTICATION_FAILED* | *REQUIRED_PASSWORD*)
-        no_credentials "the container has no CLICKHOUSE_PASSWORD" ;;
-    esac
-  fi
+  case $(query 'SELECT 1' 2>&1 </dev/null) in *AUTHENTICATION_FAILED* | *REQUIRED_PASSWORD*)
+    if [ -z "$password" ]; then no_credentials "the container has no CLICKHOUSE_PASSWORD"; fi
+    login_rejected "the password was rejected" ;;
+  esac
   exit "$code"
 }
 print_section replicas query 'SELECT * FROM system.replicas FORMAT JSONEachRow'
@@ -87,6 +86,7 @@ pub(super) const ENGINE: Engine = Engine {
     role_probes: &[ID],
     peer_ports: &[9009],
     log_files: Some("/var/log/clickhouse-server/*.err.log"),
+    data_format: Some(DataFormat::Files),
     ..Engine::UNKNOWN
 };
 

@@ -4,6 +4,7 @@
 //! quorum, now and without this server. `tests/data/minio` was recorded from a pool of four
 //! servers.
 
+use crate::engine::data_directory::DataFormat;
 use crate::engine::fingerprint::Fingerprint;
 use crate::engine::peers::{self, Peer};
 use crate::engine::script::single_probe;
@@ -82,6 +83,7 @@ pub(super) const ENGINE: Engine = Engine {
         ..AdditionMethod::BY_TEMPLATE
     },
     peer_ports: &[9000],
+    data_format: Some(DataFormat::Files),
     ..Engine::UNKNOWN
 };
 

@@ -28,7 +28,7 @@ mod zookeeper;
 
 use crate::engine::operation::Definition;
 use crate::engine::removal::with_other_server;
-use crate::engine::{Engine, Evidence, IdLookup, Operations};
+use crate::engine::{Engine, Evidence, IdLookup, Operations, data_directory};
 use crate::model::{ContainerName, Pod, ProbeOutput, Recognised, Topology, Workload};
 use crate::plan::Operation;
 
@@ -165,7 +165,11 @@ pub fn read(
 
 /// An operation is found by its name alone: some engines use those of another one.
 fn operations() -> impl Iterator<Item = &'static Operations> {
-    ENGINES.iter().map(|engine| &engine.operations)
+    let shared: &'static Operations = &data_directory::OPERATIONS;
+    ENGINES
+        .iter()
+        .map(|engine| &engine.operations)
+        .chain([shared])
 }
 
 fn definition(operation: &Operation) -> Option<&'static Definition> {

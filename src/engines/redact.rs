@@ -2,7 +2,7 @@
 //!
 //! Servers print their command lines, settings and failed statements. Instead of a list for each
 //! engine, the reader decides: a field is emptied unless its result depends on it. So a snapshot
-//! has what `status` shows, and no more.
+//! has what `status` shows, and a few lines that cannot hold a secret.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -12,7 +12,8 @@ use crate::engine::answer::REMOVED;
 use crate::model::{Answer, ProbeOutput};
 use crate::phrase::mask;
 
-/// The parts of error messages that are kept.
+/// The parts of error messages that are kept. A row of `symptoms.yaml` matches a snapshot only if
+/// its whole text is here.
 const KNOWN_ERRORS: &[&str] = &[
     "access denied",
     "authentication failed",
@@ -22,14 +23,17 @@ const KNOWN_ERRORS: &[&str] = &[
     "is shutting down",
     "is starting up",
     "loading",
+    "max number of clients",
     "no route to host",
     "no space left",
     "no such file",
     "noauth",
     "not found",
     "permission denied",
+    "remaining connection slots",
     "timed out",
-    "too many c",
+    "too many clients",
+    "too many connections",
     "wrongpass",
 ];
 
@@ -141,6 +145,9 @@ fn fields(text: &str) -> Vec<(String, Range<usize>)> {
         let line_start = start;
         start += line.len();
         let line = line.trim_end_matches(['\r', '\n']);
+        if is_always_kept(line) {
+            continue;
+        }
         let mut add = |key: String, value: Range<usize>| {
             found.push((key, line_start + value.start..line_start + value.end));
         };
@@ -165,6 +172,19 @@ fn fields(text: &str) -> Vec<(String, Range<usize>)> {
         }
     }
     found
+}
+
+/// Whether a line is a listening port or the result of a write of Redis. Another version may read a
+/// port that this one does not, and an emptied result would be read as a failure.
+fn is_always_kept(line: &str) -> bool {
+    match line.split_once([' ', ':']) {
+        Some(("listens" | "loopback", port)) => port.parse::<u16>().is_ok(),
+        Some((
+            "rdb_last_bgsave_status" | "aof_last_write_status" | "aof_last_bgrewrite_status",
+            result,
+        )) => matches!(result, "ok" | "err"),
+        Some(_) | None => false,
+    }
 }
 
 /// The contents of the string literals in a line of JSON.

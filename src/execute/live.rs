@@ -1,23 +1,26 @@
 //! Executes a plan on a cluster.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use k8s_openapi::api::core::v1 as core;
-use kubectl_stateful_mover::program::find_mover;
 use serde_json::json;
 use tokio::time::Instant;
 
 use super::effects::binding::Bindings;
+use super::effects::debug::{Debugger, PodStart, Terminal};
 use super::effects::fence::{self, Fence};
 use super::effects::helper::{self, HelperState};
 use super::effects::hold::Hold;
 use super::effects::migrate::{self, FinalCopy, Migration, VolumeCopy};
+use super::effects::mover::read_program;
 use super::effects::next_pod::BlockedMember;
 use super::effects::{
-    StageProgress, nodes, replacement, resize, rollout, routing, statefulset, volume_snapshots,
+    StageProgress, adoption, nodes, replacement, resize, rollout, routing, statefulset,
+    volume_snapshots,
 };
 use super::evictions::Eviction;
 use super::late_start::{LateStart, USUAL_START};
@@ -25,15 +28,17 @@ use super::preflight::{self, Preflight, Remaining};
 use super::target::{ExecutionTarget, SendError, send_sequentially};
 use crate::cluster::{Cluster, ClusterError, ExecRequest, RequestMode, Scope, Stored};
 use crate::collect::{self, Keep, Probing, ReadRequest};
+use crate::engine::Places;
+use crate::engine::data_directory::VolumeContent;
 use crate::journal::JournalError;
 use crate::model::{
-    AddressList, ContainerName, Known, Measure, Objection, Outcome, Pod, PodName, Probe,
+    AddressList, ClaimName, ContainerName, Known, Measure, Objection, Outcome, Pod, PodName, Probe,
     RecipientKind, Script, Snapshot, UNREADABLE, Workload,
 };
 use crate::phrase::{Quote, Text, kubectl, text};
 use crate::plan::{
-    BoundVolume, Effect, EndpointTarget, Goal, HELPER_INPUT, HelperPod, ObjectRef, Operation, Plan,
-    Process, Relocation, RequiredReads, Stage, Timeout,
+    BoundVolume, DebugStage, DebugTarget, Effect, EndpointTarget, Goal, HELPER_INPUT, HelperPod,
+    HelperVolumes, ObjectRef, Operation, Plan, Process, Relocation, RequiredReads, Stage, Timeout,
 };
 use crate::planner::Awaited;
 use crate::{engines, planner};
@@ -64,12 +69,14 @@ pub struct LiveCluster<'a> {
     /// The copy of the last changes of a migrated member, if this process has made one.
     final_copy: RefCell<Option<FinalCopy>>,
     evictions: RefCell<Vec<Eviction>>,
-    /// The results of helper pods, and the pods of members that this process has created.
-    reports: RefCell<Vec<String>>,
+    /// The output of the helper pod that has read each PVC, or the reason for its failure.
+    pub(crate) inspections: RefCell<BTreeMap<ClaimName, String>>,
     /// When a released member that has not started was last checked for obstacles.
     start_checked: Cell<Option<Instant>>,
     /// The members whose pending pod was replaced because of its requests.
     downsized: RefCell<Vec<PodName>>,
+    terminal: Option<Terminal<'a>>,
+    debug_pod: PodStart,
 }
 
 impl<'a> LiveCluster<'a> {
@@ -82,10 +89,18 @@ impl<'a> LiveCluster<'a> {
             current_activity: RefCell::default(),
             final_copy: RefCell::default(),
             evictions: RefCell::default(),
-            reports: RefCell::default(),
+            inspections: RefCell::default(),
             start_checked: Cell::default(),
             downsized: RefCell::default(),
+            terminal: None,
+            debug_pod: PodStart::default(),
         }
+    }
+
+    /// Lets the plan open the shell of `debug`.
+    pub(crate) fn with_terminal(mut self, terminal: Terminal<'a>) -> Self {
+        self.terminal = Some(terminal);
+        self
     }
 
     /// A warning for each evicted pod that did not stop cleanly, and the reports of helper pods,
@@ -95,7 +110,6 @@ impl<'a> LiveCluster<'a> {
             .borrow()
             .iter()
             .filter_map(Eviction::kill)
-            .chain(self.reports.take())
             .chain(self.cluster.take_warnings())
             .collect()
     }
@@ -121,8 +135,9 @@ impl<'a> LiveCluster<'a> {
                     .probe_timeout
                     .map_or(PROBE_TIMEOUT, Timeout::duration),
             ),
-            configuration: reads.configuration,
+            configuration: reads.configuration.then_some(Places::Exact),
             preconditions: false,
+            rejected_logins: None,
             usage: reads.usage,
             attachments: reads.attachments,
             container: self.plan.container.clone(),
@@ -220,11 +235,15 @@ impl<'a> LiveCluster<'a> {
             Effect::Relocate { stage, relocation } => {
                 Box::pin(self.run_relocation_stage(*stage, relocation)).await
             }
+            Effect::Debug { stage, target } => Box::pin(self.debug(*stage, target)).await,
             Effect::RunHelperPod(helper) => self.run_helper_pod(helper).await,
             Effect::DeleteHelperPod { helper, member } => {
                 self.delete_helper_pod(helper, member).await
             }
 
+            Effect::Adopt(effect) => {
+                require_done(Box::pin(adoption::advance(self.hold(&effect.member), effect)).await?)
+            }
             Effect::Rebind(rebinding) => require_done(
                 Box::pin(replacement::rebind(self.hold(&rebinding.member), rebinding)).await?,
             ),
@@ -772,14 +791,7 @@ impl<'a> LiveCluster<'a> {
             COMMAND_TIMEOUT
         };
         let outcome = self.cluster.exec_change(command, line, limit).await;
-        let output = command_output(&command.pod, outcome)?;
-        if Script::of(&command.argv).is_some()
-            && let Some(warning) = output.strip_prefix("warning: ")
-        {
-            let report = format!("{} reports {}", command.pod, Quote::new(warning));
-            self.reports.borrow_mut().push(report);
-        }
-        Ok(output)
+        command_output(self.cluster, &command.pod, outcome)
     }
 
     /// Pipes the output of one command into another one. It may be a secret, so it is only held in
@@ -842,6 +854,15 @@ impl<'a> LiveCluster<'a> {
             }
         };
 
+        if let HelperVolumes::Whole(volume) = &helper.volumes
+            && volume.is_read_only
+        {
+            let (Ok(output) | Err(output)) = result;
+            self.inspections
+                .borrow_mut()
+                .insert(volume.claim.clone(), output);
+            return Ok(());
+        }
         if helper.records_position {
             let fence = Fence {
                 bindings: self.bindings(),
@@ -865,17 +886,55 @@ impl<'a> LiveCluster<'a> {
 
     async fn delete_helper_pod(&self, name: &str, member: &PodName) -> Result<(), SendError> {
         let report = helper::report(self.cluster, &self.plan.workload, name).await?;
-        // A recovery shows the reported positions in a table instead.
+        // A recovery shows the reported positions in a table instead, and `adopt` has its plan.
         if let Some(report) = report
             && self.plan.goal != Goal::ReadPositions
+            && VolumeContent::parse(&report).is_none()
         {
-            self.reports.borrow_mut().push(format!(
+            self.cluster.warn(format!(
                 "measured on the volumes of {member}: {}",
                 Quote::from(report)
             ));
         }
 
         require_done(helper::delete(self.cluster, &self.plan.workload, name).await?)
+    }
+
+    async fn debug(&self, stage: DebugStage, target: &DebugTarget) -> Result<(), SendError> {
+        let debugger = Debugger {
+            cluster: self.cluster,
+            plan: self.plan,
+            target,
+        };
+        let Some(terminal) = &self.terminal else {
+            return Err(SendError::Refused(
+                "this command cannot continue `debug`".into(),
+            ));
+        };
+        let start = &self.debug_pod;
+        match stage {
+            DebugStage::Open => {
+                debugger
+                    .while_held(Box::pin(debugger.start_pod(stage, start)))
+                    .await
+            }
+            DebugStage::Shell => {
+                debugger
+                    .while_held(Box::pin(debugger.open_shell(terminal, start)))
+                    .await
+            }
+            DebugStage::Discard => debugger.discard_copies(terminal.ui).await,
+            DebugStage::Save | DebugStage::Restore => {
+                let report = |activity, measure| {
+                    *self.current_activity.borrow_mut() = Some((activity, measure));
+                };
+                let copied = debugger
+                    .while_held(Box::pin(debugger.copy(stage, start, &report)))
+                    .await;
+                self.current_activity.take();
+                copied
+            }
+        }
     }
 
     /// Runs one stage of a migration.
@@ -903,12 +962,8 @@ impl<'a> LiveCluster<'a> {
             return Ok(());
         }
 
-        let program = |architecture: &str| -> Result<Vec<u8>, SendError> {
-            let plugin_path = std::env::current_exe()
-                .map_err(|error| SendError::Refused(error.to_string().into()))?;
-            let path = find_mover(&plugin_path, architecture)
-                .map_err(|error| SendError::Refused(error.to_string().into()))?;
-            std::fs::read(path).map_err(|error| SendError::Refused(error.to_string().into()))
+        let program = |architecture: &str| {
+            read_program(architecture).map_err(|why| SendError::Refused(why.into()))
         };
         let programs = [
             program(&relocation.source.architecture)?,
@@ -971,8 +1026,8 @@ impl<'a> LiveCluster<'a> {
         sent?;
 
         match (
-            command_output(&waiter.pod, waiter_outcome),
-            command_output(&trigger.pod, trigger_outcome),
+            command_output(self.cluster, &waiter.pod, waiter_outcome),
+            command_output(self.cluster, &trigger.pod, trigger_outcome),
         ) {
             (Ok(_), _) => Ok(()),
             (Err(SendError::Refused(why)), Err(SendError::Refused(trigger_error))) => Err(
@@ -1142,7 +1197,7 @@ impl ExecutionTarget for LiveCluster<'_> {
                 error.message()
             )));
         }
-        self.reports.borrow_mut().push(format!(
+        self.cluster.warn(format!(
             "created pod/{member} from its template: the StatefulSet was waiting for {awaited}"
         ));
         Ok(None)
@@ -1176,6 +1231,10 @@ impl ExecutionTarget for LiveCluster<'_> {
 
     fn current_activity(&self) -> Option<(String, Option<Measure>)> {
         self.current_activity.borrow().clone()
+    }
+
+    fn warn(&self, warning: String) {
+        self.cluster.warn(warning);
     }
 
     fn unresponsive_server(&self) -> Option<String> {
@@ -1230,10 +1289,14 @@ impl From<ClusterError> for SendError {
     }
 }
 
-/// The output of a command that succeeded.
-fn command_output(pod: &PodName, outcome: Outcome) -> Result<String, SendError> {
+/// The output of a command that succeeded. Its warning is kept for the end of the run.
+fn command_output(cluster: &Cluster, pod: &PodName, outcome: Outcome) -> Result<String, SendError> {
     match outcome {
         Outcome::Done(value) => Ok(value),
+        Outcome::Warned(warning) => {
+            cluster.warn(format!("{pod} reports {}", Quote::from(warning)));
+            Ok(String::new())
+        }
         Outcome::Again(why) => Err(SendError::RetryLater(text!("{pod}: {}", Quote::from(why)))),
         Outcome::Failed(why) => Err(SendError::Refused(text!(
             "the command in {pod} failed: {}",

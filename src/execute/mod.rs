@@ -25,6 +25,7 @@
 pub(crate) mod effects;
 mod evictions;
 mod interrupt;
+mod kubectl;
 mod late_start;
 mod live;
 mod polling;
@@ -51,6 +52,7 @@ use crate::plan::{
 };
 use crate::planner::{self, Awaited};
 pub use interrupt::Interrupt;
+pub(crate) use kubectl::kubectl_exec;
 pub use live::{LiveCluster, PROBE_TIMEOUT};
 use polling::{Wait, with_ticks};
 pub use target::{ExecutionTarget, SendError};
@@ -191,6 +193,25 @@ fn batch_starting_at(run: &Run, index: usize) -> Option<RangeInclusive<usize>> {
         return None;
     }
     Some(batch)
+}
+
+/// The error at which the run continues without the effect of a [`When::IfPossible`] step.
+fn why_skipped(
+    step: &Step,
+    error: &SendError,
+    elapsed: Duration,
+    unknown_outcomes: u32,
+) -> Option<Text> {
+    if step.when != When::IfPossible {
+        return None;
+    }
+    let is_late = elapsed >= step.timeout.duration() / 2;
+    let is_last_attempt = unknown_outcomes + 1 == MAX_ATTEMPTS;
+    match error {
+        SendError::Refused(why) | SendError::CopyOutdated(why) => Some(why.clone()),
+        SendError::RetryLater(why) => is_late.then(|| why.clone()),
+        SendError::OutcomeUnknown(why) => (is_late || is_last_attempt).then(|| why.clone()),
+    }
 }
 
 struct Execution<'e, T, J> {
@@ -653,6 +674,15 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
                     return Ok(Next::Following);
                 }
                 continue;
+            }
+
+            if let Err((_, error)) = &sent
+                && let Some(why) = why_skipped(step, error, started.elapsed(), unknown_outcomes)
+            {
+                let why = why.without_flags();
+                self.target
+                    .warn(format!("could not {}: {why}", step.effect));
+                return Ok(Next::Following);
             }
 
             let why = match sent.map_err(|(_, error)| error) {

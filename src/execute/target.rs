@@ -88,6 +88,9 @@ pub trait ExecutionTarget {
         send_sequentially(self, effects).await
     }
 
+    /// Keeps a warning for the end of the run.
+    fn warn(&self, _warning: String) {}
+
     /// The current long-running operation and its progress, for the progress line.
     fn current_activity(&self) -> Option<(String, Option<Measure>)> {
         None

@@ -624,6 +624,10 @@ impl Journals<'_> {
                 .map(ToString::to_string)
                 .collect(),
             members: set.map(|set| goal.members(set)).unwrap_or_default(),
+            debugged: run.plan.debug_target().map(|target| target.member.clone()),
+            may_resume: matches!(run.plan.goal, Goal::Adopt { .. } | Goal::Exchange { .. })
+                && run.status() == RunStatus::Open
+                && run.on_interruption() == OnInterruption::RollBack,
             moves_primary: goal.new_primary().is_some(),
             write_pause,
             yields_to_failover,
@@ -647,8 +651,10 @@ impl Journals<'_> {
         }
 
         let latest = found.readable().rfind(|run| {
-            !matches!(run.plan.goal, Goal::Undo { .. } | Goal::Snapshot)
-                && !matches!(run.status(), RunStatus::Undone { .. })
+            !matches!(
+                run.plan.goal,
+                Goal::Undo { .. } | Goal::Snapshot | Goal::Inspect { .. }
+            ) && !matches!(run.status(), RunStatus::Undone { .. })
         });
         if let Some(run) = latest
             && run.status() == RunStatus::Abandoned
@@ -669,6 +675,8 @@ impl Journals<'_> {
             summary,
             changes: Vec::new(),
             members: Vec::new(),
+            debugged: None,
+            may_resume: false,
             moves_primary: false,
             write_pause: None,
             yields_to_failover: false,

@@ -97,6 +97,10 @@ pub enum Code {
     DataWithoutClaim,
     /// A server has started empty on a volume that was in use before.
     DataReplaced,
+    /// A database has started on a new volume, and an older PVC of it is unused.
+    #[serde(rename = "pvc-unused")]
+    #[strum(serialize = "pvc-unused")]
+    ClaimUnused,
     /// All volumes are in one zone.
     VolumesInOneZone,
     /// A pod is not scheduled, or has not started.
@@ -151,6 +155,10 @@ pub enum Code {
     NodeShared,
     /// Several members run in the same zone.
     ZoneShared,
+    /// Several servers use one data directory.
+    DataDirectoryShared,
+    /// The pods are servers with their own data, none of which replicates.
+    IndependentServers,
     /// A member is a cluster of its own.
     SeparateCluster,
     /// A member accepts writes although another one was elected.
@@ -179,6 +187,14 @@ pub enum Code {
     ReplayDelayed,
     /// A server has few or no connections left for clients.
     ConnectionsExhausted,
+    /// A server rejects a password of its pod over the network.
+    PasswordRejected,
+    /// A server has little or no memory left for writes.
+    MemoryExhausted,
+    /// A server has few or no transaction IDs left.
+    WraparoundNear,
+    /// Indexes were built with another version of a collation than the image has.
+    CollationChanged,
     /// Commits wait for synchronous standbys that are not connected.
     SyncStandbyMissing,
     /// Replication has stopped with an error.
@@ -339,6 +355,14 @@ pub enum Variant {
     AttachedElsewhere,
     /// A full volume is a directory on the disk of its node.
     NodeDisk,
+    /// A volume is full of binary logs.
+    BinaryLogs,
+    /// A volume is full of relay logs.
+    RelayLogs,
+    /// A volume is full of WAL.
+    Wal,
+    /// A volume is full of the append-only files of Redis, or a write to them has failed.
+    AppendOnly,
     /// Only an event shows that the node of a pod is down, because nodes were not read.
     NodeReportedDown,
     /// Objects were not read because the user has permissions only in the namespace.

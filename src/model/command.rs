@@ -8,10 +8,14 @@ use itertools::Itertools;
 use serde::{Serialize, Serializer};
 
 use super::{
-    ClaimName, FENCE_LABEL, HELPER_LABEL, Namespace, NodeName, OUT_OF_SERVICE_TAINT, PodName,
-    RETAINED_LABEL, Uid, VolumeName, WorkloadName, WritePause, keeper_name,
+    ClaimName, DATA_ACCEPTED_ANNOTATION, FENCE_LABEL, HELPER_LABEL, Namespace, NodeName,
+    OUT_OF_SERVICE_TAINT, PodName, RETAINED_LABEL, TemplateEdit, Uid, VolumeName, VolumeSource,
+    WorkloadName, WritePause, keeper_name,
 };
 use crate::phrase::{CommandLine, Flags, Text, command, few, kubectl, quantity, text};
+
+/// A strategic merge patch, which keeps the other ports.
+const RETARGET: &str = r#"patch service {} -p '{"spec":{"ports":[{"port":{},"targetPort":{}}]}}'"#;
 
 /// One line for the user to copy.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,9 +37,20 @@ pub enum Call {
         target: String,
         program: String,
     },
+    /// A line that changes nothing in a snapshot, such as one around `stateful exec`.
+    Line(CommandLine),
     Plugin(Namespace, Request),
     /// The namespace is not printed for nodes, PVs and attachments.
     Change(Namespace, Change),
+}
+
+/// How an engine prints all data of a server.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct DumpMethod {
+    /// The command for `exec`.
+    pub program: &'static str,
+    /// The extension of the file.
+    pub extension: &'static str,
 }
 
 /// The subcommands that change nothing.
@@ -63,10 +78,22 @@ pub enum Request {
         to: Option<PodName>,
     },
     Failover(WorkloadName),
+    /// Gives a member an existing volume. With its own PVC, it gets the other data directory there.
+    Adopt {
+        pod: PodName,
+        from: VolumeSource,
+        /// The namespace of the PVC, or of the former PVC of the PV, if it is not that of the pod.
+        from_namespace: Option<Namespace>,
+        chown: bool,
+    },
     Migrate(PodName),
     Rebuild(PodName),
     /// Deletes the old volumes of a StatefulSet, and removes its holds and taints.
     Cleanup(WorkloadName),
+    ScaleDown {
+        set: WorkloadName,
+        replicas: u32,
+    },
     /// `template` is needed only if the StatefulSet has several.
     Resize {
         set: WorkloadName,
@@ -79,6 +106,14 @@ pub enum Request {
         revision: Option<String>,
     },
     HoldRollout(WorkloadName),
+    /// Stops a member, and runs `command` on its volumes; without one, a shell. Its words are
+    /// quoted when they are printed. `copy` adds `--copy`, which `--yes` does not imply.
+    Debug {
+        pod: PodName,
+        image: Option<String>,
+        copy: bool,
+        command: Vec<String>,
+    },
     Resume(WorkloadName),
     Undo(WorkloadName),
     /// Resumes or undoes a run from any machine, without waiting for its lock to expire.
@@ -91,7 +126,7 @@ pub enum Change {
     DeletePod(PodName),
     /// Removes a pod without its kubelet.
     ForceDeletePod(PodName),
-    /// Removes the finalizer of a fence from a pod that has no other one.
+    /// Removes the finalizer of a fence or a hold from a pod that has no other one.
     UnfencePod {
         pod: PodName,
         finalizer: &'static str,
@@ -147,12 +182,31 @@ pub enum Change {
     },
     RetainWhenScaled(WorkloadName),
     RetainWhenDeleted(WorkloadName),
+    /// Keeps the kubelet from applying fsGroup at every mount. It changes the pod template.
+    KeepFileModes(WorkloadName),
+    /// Lets the kubelet give the volumes to a group, once. It changes the pod template.
+    SetFsGroup {
+        set: WorkloadName,
+        group: i64,
+    },
+    EditTemplate(WorkloadName, TemplateEdit),
+    /// Sets [`DATA_ACCEPTED_ANNOTATION`].
+    AcceptData {
+        set: WorkloadName,
+        until: jiff::Timestamp,
+    },
     /// The controller then replaces ready pods, regardless of PDBs and quorums.
     RemovePartition(WorkloadName),
     /// Changes labels in the selector of a Service; `None` removes one.
     Select {
         service: String,
         labels: BTreeMap<String, Option<String>>,
+    },
+    /// Sets the `targetPort` of one port of a Service.
+    Retarget {
+        service: String,
+        port: u16,
+        target: u16,
     },
     /// With maxUnavailable 1.
     CreatePdb {
@@ -180,7 +234,7 @@ impl Command {
     /// What it does, in the imperative: for a place where it cannot be shown itself.
     pub fn action(&self) -> Text {
         let action = |call: &Call| match call {
-            Call::Read(..) | Call::Exec { .. } => text!("run {}", call.line()),
+            Call::Read(..) | Call::Exec { .. } | Call::Line(_) => text!("run {}", call.line()),
             Call::Plugin(_, request) => request.action().into(),
             Call::Change(_, change) => change.action().into(),
         };
@@ -232,14 +286,19 @@ impl Call {
         let scope = |namespace: &Namespace| command(" -n {}", &[namespace]);
         match self {
             Self::Read(verb, rest) => CommandLine::new(format!("{verb} {rest}")),
+            Self::Line(line) => line.clone(),
             Self::Exec { target, program } => {
                 CommandLine::new(format!("exec {target}")).followed_by(&format!("-- {program}"))
             }
-            Self::Plugin(namespace, request) => CommandLine::new(format!(
-                "stateful {}{}",
-                request.arguments(),
-                scope(namespace)
-            )),
+            Self::Plugin(namespace, request) => {
+                let arguments = format!("stateful {}{}", request.arguments(), scope(namespace));
+                let line = CommandLine::new(arguments);
+                if let Request::Debug { command, .. } = request {
+                    line.running(command)
+                } else {
+                    line
+                }
+            }
             Self::Change(namespace, change) => {
                 let mut arguments = change.arguments();
                 if change.is_namespaced() {
@@ -261,11 +320,14 @@ impl Request {
         match self {
             Self::Promote { .. } => "promote",
             Self::Failover(_) => "promote --failover",
+            Self::Adopt { .. } => "adopt",
             Self::Migrate(_) => "migrate",
             Self::Rebuild(_) => "rebuild",
             Self::Cleanup(_) => "cleanup",
+            Self::ScaleDown { .. } => "scale-down",
             Self::Resize { .. } => "resize",
             Self::Rollout { .. } | Self::HoldRollout(_) => "rollout",
+            Self::Debug { .. } => "debug",
             Self::Resume(_) => "resume",
             Self::Undo(_) => "undo",
             Self::EndPause(pause) => pause.way_out.subcommand(),
@@ -280,9 +342,27 @@ impl Request {
                 to: Some(to),
             } => command("promote {} --to {}", &[database, to]),
             Self::Failover(database) => command("promote {} --failover", &[database]),
+            Self::Adopt {
+                pod,
+                from,
+                from_namespace,
+                chown,
+            } => {
+                let mut arguments = command("adopt {} --from {}", &[pod, from]);
+                if let Some(namespace) = from_namespace {
+                    arguments += &command(" --from-namespace {}", &[namespace]);
+                }
+                if *chown {
+                    arguments += " --chown";
+                }
+                arguments
+            }
             Self::Migrate(pod) => command("migrate {}", &[pod]),
             Self::Rebuild(pod) => command("rebuild {}", &[pod]),
             Self::Cleanup(set) => command("cleanup {}", &[set]),
+            Self::ScaleDown { set, replicas } => {
+                command("scale-down {} --replicas {}", &[set, replicas])
+            }
             Self::Resize {
                 set,
                 bytes,
@@ -305,6 +385,18 @@ impl Request {
                 revision: Some(revision),
             } => command("rollout {} --to-revision {}", &[set, revision]),
             Self::HoldRollout(set) => command("rollout {} --hold", &[set]),
+            Self::Debug {
+                pod, image, copy, ..
+            } => {
+                let mut arguments = command("debug {}", &[pod]);
+                if let Some(image) = image {
+                    arguments += &command(" --image {}", &[image]);
+                }
+                if *copy {
+                    arguments += " --copy";
+                }
+                arguments
+            }
             Self::Resume(set) => command("resume {}", &[set]),
             Self::Undo(set) => command("undo {}", &[set]),
             Self::EndPause(pause) => {
@@ -330,9 +422,11 @@ impl Request {
             }
             Self::Promote { to: Some(to), .. } => format!("make all members follow {to}"),
             Self::Failover(_) => "fail over".to_owned(),
+            Self::Adopt { pod, from, .. } => format!("start {pod} with the data on {from}"),
             Self::Migrate(pod) => format!("move {pod} to another node"),
             Self::Rebuild(pod) => format!("re-clone {pod}"),
-            Self::Cleanup(set) => format!("clean up after the migrations of {set}"),
+            Self::Cleanup(set) => format!("clean up after earlier runs of {set}"),
+            Self::ScaleDown { set, replicas } => format!("scale {set} down to {replicas}"),
             Self::Resize { set, bytes, .. } => {
                 format!("resize the volumes of {set} to {}", quantity(*bytes))
             }
@@ -345,6 +439,7 @@ impl Request {
                 revision: Some(revision),
             } => format!("return {set} to revision {revision}"),
             Self::HoldRollout(set) => format!("hold the rollout of {set}"),
+            Self::Debug { pod, .. } => format!("stop {pod}, and repair its files"),
             Self::Resume(_) => "complete the run".to_owned(),
             Self::Undo(_) => "revert the run".to_owned(),
             Self::EndPause(_) => "end the pause of writes".to_owned(),
@@ -485,6 +580,25 @@ impl Change {
             }
             Self::RetainWhenScaled(set) => patch("statefulset", set, &retain("whenScaled")),
             Self::RetainWhenDeleted(set) => patch("statefulset", set, &retain("whenDeleted")),
+            Self::KeepFileModes(set) => {
+                let spec = serde_json::json!({
+                    "securityContext": {"fsGroupChangePolicy": "OnRootMismatch"},
+                });
+                let json = serde_json::json!({"spec": {"template": {"spec": spec}}});
+                patch("statefulset", set, &json.to_string())
+            }
+            Self::SetFsGroup { set, group } => {
+                let spec = serde_json::json!({
+                    "securityContext": {"fsGroup": group, "fsGroupChangePolicy": "OnRootMismatch"},
+                });
+                let json = serde_json::json!({"spec": {"template": {"spec": spec}}});
+                patch("statefulset", set, &json.to_string())
+            }
+            Self::EditTemplate(set, edit) => edit.arguments(set),
+            Self::AcceptData { set, until } => format!(
+                "annotate statefulset {} {DATA_ACCEPTED_ANNOTATION}={until} --overwrite",
+                checked(set)
+            ),
             Self::RemovePartition(set) => patch(
                 "statefulset",
                 set,
@@ -502,6 +616,11 @@ impl Change {
                     &format!(r#"{{"spec":{{"selector":{{{selector}}}}}}}"#),
                 )
             }
+            Self::Retarget {
+                service,
+                port,
+                target,
+            } => command(RETARGET, &[service, port, target]),
             Self::CreatePdb { name, selector } => {
                 let selector = selector.iter().map(pair).join(",");
                 format!(
@@ -544,8 +663,13 @@ impl Change {
             Self::Scale { set, replicas } => format!("scale {set} to {replicas}"),
             Self::RetainWhenScaled(_) => "set whenScaled to Retain".to_owned(),
             Self::RetainWhenDeleted(_) => "set whenDeleted to Retain".to_owned(),
+            Self::KeepFileModes(_) => "set fsGroupChangePolicy to OnRootMismatch".to_owned(),
+            Self::SetFsGroup { group, .. } => format!("set fsGroup to {group}"),
+            Self::EditTemplate(set, _) => format!("change the pod template of {set}"),
+            Self::AcceptData { set, .. } => format!("accept the present data of {set}"),
             Self::RemovePartition(_) => "set the partition to 0".to_owned(),
             Self::Select { service, .. } => format!("point service/{service} to the primary"),
+            Self::Retarget { service, .. } => format!("correct the port of service/{service}"),
             Self::CreatePdb { .. } => "create a PDB with maxUnavailable 1".to_owned(),
             Self::PauseScaledObject(name) => format!("pause ScaledObject {name}"),
         }

@@ -27,13 +27,16 @@ impl EntryKey {
 impl std::fmt::Display for EntryKey {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self.kind {
-            EntryKind::Rules | EntryKind::Setting | EntryKind::Local | EntryKind::Variable => {
-                f.write_str(&self.name)
-            }
-            EntryKind::User | EntryKind::Plugin | EntryKind::Job => {
+            EntryKind::Rules
+            | EntryKind::Setting
+            | EntryKind::Local
+            | EntryKind::Role
+            | EntryKind::Variable => f.write_str(&self.name),
+            EntryKind::User | EntryKind::Plugin | EntryKind::Server | EntryKind::Job => {
                 write!(f, "{} {}", self.kind, self.name)
             }
             EntryKind::Table => write!(f, "the rows of {}", self.name),
+            EntryKind::Edits => write!(f, "any edits of {}", self.name),
             EntryKind::Password => write!(f, "the password of {}", self.name),
             EntryKind::Include => write!(f, "the include of {}", self.name),
             EntryKind::File => write!(f, "the file of {}", self.name),
@@ -52,11 +55,17 @@ pub enum EntryKind {
     User,
     Password,
     Plugin,
+    /// The address and login of a foreign server (`CREATE SERVER`).
+    Server,
     /// A directive on the volume that includes a file or directory of this name from elsewhere.
     Include,
+    /// A configuration file outside the volume that was written after the start of the pod.
+    Edits,
     Setting,
-    /// A setting of a member or a role on the volume. Members may differ in it.
+    /// A setting of a member or a role. Members may differ in it.
     Local,
+    /// An enabled setting of a role. A switchover sets it if only one of its two members has it.
+    Role,
     /// A setting of a server that lists all of them. A member that lacks it cannot set it.
     Variable,
     Job,
@@ -120,7 +129,10 @@ impl Configuration {
         let keys: BTreeSet<&EntryKey> = self.entries.keys().chain(replica.entries.keys()).collect();
         let mut found = Vec::new();
         for key in keys {
-            if matches!(key.kind, EntryKind::Table | EntryKind::Local) {
+            if matches!(
+                key.kind,
+                EntryKind::Table | EntryKind::Edits | EntryKind::Local | EntryKind::Role
+            ) {
                 continue;
             }
             let of_primary = self.entries.get(key);
@@ -149,10 +161,27 @@ impl Configuration {
         found
     }
 
+    /// The values of its own that a replica loses when it is configured like this primary.
+    pub fn replaced_on(&self, replica: &Self) -> BTreeSet<EntryKey> {
+        // A value on the volumes of both members is usually one that the initialization wrote.
+        let in_memory = replica.keys_with(|entry| entry.place == Place::Memory);
+        let mut found = BTreeSet::new();
+        for difference in self.differences(replica) {
+            let is_own = !difference.is_set_on_primary || in_memory.contains(&difference.key);
+            if is_own && difference.applies != Applies::Never {
+                found.insert(difference.key);
+            }
+        }
+        found
+    }
+
     /// The settings of a member or a role that change if two members exchange their volumes.
     pub fn local_differences(&self, other: &Self) -> BTreeSet<EntryKey> {
         let mut found = BTreeSet::new();
-        for key in self.entries.keys().chain(other.entries.keys()) {
+        for (key, entry) in self.entries.iter().chain(&other.entries) {
+            if entry.place == Place::Memory {
+                continue;
+            }
             let ours = self.entries.get(key).map(|entry| &entry.digest);
             let theirs = other.entries.get(key).map(|entry| &entry.digest);
             if key.kind == EntryKind::Local && ours != theirs {

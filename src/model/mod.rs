@@ -5,6 +5,7 @@ mod attachment;
 mod code;
 mod command;
 mod configuration;
+mod contents;
 mod finding;
 mod known;
 mod labels;
@@ -24,21 +25,25 @@ mod recipient;
 mod related_objects;
 mod revision;
 mod rules;
+mod saved;
 mod scheduling;
 mod script;
 mod snapshot;
+mod source;
 mod storage;
 mod subject;
+mod template_edit;
 mod topology;
 mod unreachable;
 mod workload;
 
 pub use attachment::{Attachment, CsiDriver, CsiNode};
 pub use code::{Code, Variant};
-pub use command::{Call, Change, Command, Request, Verb};
+pub use command::{Call, Change, Command, DumpMethod, Request, Verb};
 pub use configuration::{
     Applies, Configuration, Difference, Entry, EntryKey, EntryKind, Place, entry_names,
 };
+pub use contents::{FileKind, LargestFiles};
 pub use finding::{Excerpt, Finding, FindingRef, Form, Remedy, Severity, Source, Wording};
 pub use known::Known;
 pub use labels::{
@@ -66,29 +71,35 @@ pub use pod::{
 pub(crate) use quantity::{is_same_quantity, parse_quantity};
 pub use recipient::{Recipient, RecipientKind, RecipientTable};
 pub use related_objects::{
-    AddressList, AddressListKind, Autoscaler, Endpoint, Event, Pdb, Service, WRITES_ANNOTATION,
+    AddressList, AddressListKind, Autoscaler, Endpoint, Event, Pdb, Service, ServicePort,
+    WRITES_ANNOTATION,
 };
-pub use revision::{Revision, is_other_program};
+pub use revision::{EarlierImage, Revision, is_other_program};
 pub use rules::{Allow, Rule};
+pub(crate) use saved::SavedCopy;
 pub use scheduling::{Amounts, AntiAffinityTerm, SchedulingRules, Toleration};
 pub use script::{Outcome, Script};
 pub use snapshot::{
     Answer, Gap, POOLER_PROBE, Probe, ProbeOutput, Resource, RunState, Snapshot, UnfinishedRun,
 };
+pub use source::VolumeSource;
 pub use storage::{
     Claim, ClaimReference, DATA_SINCE_ANNOTATION, Expansion, FENCE_LABEL, KEEPER_LABEL, NodeTerm,
     POSITION_ANNOTATION, PROVISIONED_BY, PVC_PROTECTION, RETAINED_DATA_LABEL, RETAINED_LABEL,
-    ResizeStatus, RetainedData, SUCCESSOR_LABEL, SWAPPED_LABEL, StorageClass, UNREADABLE, Volume,
-    VolumeUsage, copy_claim_name, keeper_name, kept_claim, original_claim, retained_for,
+    ResizeStatus, RetainedData, SAVED_LABEL, SUCCESSOR_LABEL, SWAPPED_LABEL, SavedState,
+    StorageClass, UNREADABLE, Volume, VolumeUsage, copy_claim_name, keeper_name, kept_claim,
+    original_claim, retained_for, saved_claim_name,
 };
 pub use subject::{Nouns, Subject};
+pub use template_edit::{ConnectionsArgument, TemplateEdit};
 pub use topology::{
-    Authority, Connections, Consumer, Lag, Member, Positioning, Recognised, Role, RoleVariable,
-    Sessions, Slot, SyncRule, SyncState, Topology,
+    Authority, Connections, Consumer, Lag, Member, OlderDirectory, Positioning, Recognised, Role,
+    RoleVariable, Separation, Sessions, Slot, SyncRule, SyncState, Topology,
 };
 pub use unreachable::{Heartbeat, StrandedPod};
 pub use workload::{
-    ClaimPolicy, ClaimTemplate, ContainerSpec, DATABASE_ANNOTATION, Database, EphemeralKind,
-    EphemeralVolume, PodManagement, PodTemplate, STRATEGY_ANNOTATION, UpdateStrategy, Workload,
-    WorkloadStatus, image_base, parse_ordinal, split_ordinal,
+    ClaimPolicy, ClaimTemplate, ContainerSpec, DATA_ACCEPTED_ANNOTATION, DATABASE_ANNOTATION,
+    Database, Deployment, EphemeralKind, EphemeralVolume, PodManagement, PodTemplate,
+    STRATEGY_ANNOTATION, UpdateStrategy, Workload, WorkloadStatus, image_base, in_same_statefulset,
+    mount_containing, parse_ordinal, split_ordinal,
 };

@@ -343,6 +343,19 @@ impl Overrides {
         })
     }
 
+    /// These words and those that override the `objections`. `None` if one has no override, or
+    /// after a confirmation.
+    pub fn extended_for(&self, objections: &[Objection]) -> Option<Self> {
+        let Self::Given(given) = self else {
+            return None;
+        };
+        let mut words = given.clone();
+        for objection in objections {
+            words.push(objection.rule.allow()?);
+        }
+        Some(Self::Given(words))
+    }
+
     fn covers(&self, objection: &Objection) -> bool {
         let is_same =
             |shown: &Accepted| shown.rule == objection.rule && shown.about == objection.about;

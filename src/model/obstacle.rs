@@ -57,6 +57,16 @@ impl Obstacle {
     /// The exit code of `no_setting` in a probe (`EX_CONFIG`).
     const NO_SETTING_EXIT_CODE: i32 = 78;
 
+    /// The variable to set, if the default user of the image does not exist in the data.
+    pub fn missing_user_variable(&self) -> Option<&str> {
+        if let Self::NoSetting { setting, .. } = self
+            && setting.ends_with("_USER")
+        {
+            return Some(setting);
+        }
+        None
+    }
+
     /// Finds the obstacle in the answer of a probe in `container`.
     ///
     /// A shell continues after a program that it has not found, so even an exit code of 0 does not

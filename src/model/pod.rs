@@ -110,6 +110,20 @@ impl Pod {
         self.meta.deleting.is_some() && (self.is_held() || self.is_fenced())
     }
 
+    /// Whether a hold keeps it, although it does not belong to the StatefulSet that needs its name.
+    /// The journal of that hold was deleted with an earlier StatefulSet.
+    pub(crate) fn has_stale_hold(&self, set: &super::Workload) -> bool {
+        self.blocks_successor()
+            && !self.is_fenced()
+            && set.meta.deleting.is_none()
+            && self.meta.namespace == set.meta.namespace
+            && set.has_member(&self.meta.name)
+            && self
+                .meta
+                .controller()
+                .is_none_or(|owner| owner.uid != set.meta.uid)
+    }
+
     /// Whether it blocks its successor, and runs nothing any more.
     pub fn is_held_down(&self) -> bool {
         self.blocks_successor() && (self.has_ended() || self.node.is_none())
@@ -250,6 +264,7 @@ pub struct End {
     pub reason: String,
     /// Its termination message, if it wrote one.
     pub message: Quote,
+    pub started: Option<Timestamp>,
     pub at: Option<Timestamp>,
 }
 

@@ -53,7 +53,7 @@ pub struct Autoscaler {
 }
 
 /// The annotation of a Service whose selector must follow the primary. A promotion sets it, so that
-/// a reverted selector is found.
+/// a reverted selector is found. With `false`, a user declares that no writer uses the Service.
 pub const WRITES_ANNOTATION: &str = "kubectl-stateful.io/selects-primary";
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -69,6 +69,15 @@ pub struct Service {
     pub selector: BTreeMap<String, String>,
     /// Whether pods get DNS names before they are ready.
     pub publish_not_ready: bool,
+    /// Its TCP ports.
+    pub ports: Vec<ServicePort>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ServicePort {
+    pub port: u16,
+    /// The number or the name of a port of its pods.
+    pub target: String,
 }
 
 impl Service {

@@ -2,8 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::{ContainerName, Pod, Uid, UpdateStrategy, Workload};
 use crate::phrase::name_or_quote;
 
 /// Whether the value of a field is shown. Others, such as `env` and `args`, may contain passwords.
@@ -93,6 +95,49 @@ fn startup(container: &Value) -> Vec<&Value> {
     .collect()
 }
 
+/// The revision in which the failing container of a pod had another image.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct EarlierImage {
+    pub pod_uid: Uid,
+    /// The name of the revision.
+    pub revision: String,
+    pub number: u64,
+    pub image: String,
+}
+
+impl EarlierImage {
+    /// `None` if the template has changed again since the pod was created.
+    pub fn find(
+        set: &Workload,
+        pod: &Pod,
+        container: &ContainerName,
+        revisions: &[Revision],
+    ) -> Option<Self> {
+        let name = pod.revision()?;
+        if name != set.status.update_revision {
+            return None;
+        }
+        let own = revisions.iter().find(|revision| revision.name == name)?;
+
+        // Later revisions than the current one were never ready. With OnDelete, it does not
+        // advance.
+        let was_ready = |revision: &Revision| {
+            set.update != UpdateStrategy::OnDelete && revision.name == set.status.current_revision
+        };
+        let earlier = revisions
+            .iter()
+            .filter(|revision| revision.image_of(container) != own.image_of(container))
+            .max_by_key(|revision| (was_ready(revision), revision.number))?;
+        Some(Self {
+            pod_uid: pod.meta.uid.clone(),
+            revision: earlier.name.clone(),
+            number: earlier.number,
+            image: earlier.image_of(container)?.to_owned(),
+        })
+    }
+}
+
 /// A `ControllerRevision` of a StatefulSet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Revision {
@@ -172,6 +217,14 @@ impl Revision {
                     },
                 )
             })
+    }
+
+    fn image_of(&self, name: &ContainerName) -> Option<&str> {
+        let containers = self.template["spec"]["containers"].as_array()?;
+        let container = containers
+            .iter()
+            .find(|container| container["name"] == name.as_str())?;
+        container["image"].as_str()
     }
 
     /// The images of its containers.

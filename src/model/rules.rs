@@ -126,6 +126,7 @@ rules! {
     PrimaryUnready allow Downtime: "the primary must be ready while another member is down";
     TwoPrimaries: "only one member may be the primary: each may have writes that the others do not \
                    have";
+    NotReplicated: "the pods must be one replicated database";
     NoReplica: "only a replica can be promoted";
     RoleUnknown: "a member with an unknown role may have the newest data";
     RoleUnconfirmed allow UnknownRole: "a member with an unknown role may accept writes";
@@ -216,6 +217,16 @@ rules! {
     Target: "the node must be able to run the pod and use its volumes";
     OtherNode allow Placement: "the scheduler must have no other choice than --to";
 
+    // Adoption
+    InUse: "no other pod or member may use the volume";
+    OtherNamespace: "a volume of another namespace must be named with that namespace";
+    HostNames: "the data must work under the name of another member";
+    Overwritten: "the member must start as the only primary: a resync would overwrite its data";
+    ReplicaData allow Downtime: "the member must accept writes with the adopted data";
+    OtherVolumes allow DataLoss: "no other volume may have a part of the replaced data";
+    NoData: "the server must find one database that it can read";
+    DataFiles allow Crash: "the server must be able to start with the files";
+
     // The preflight
     Admission: "the API server must accept every request of the plan and of its way back";
     Quota: "every ResourceQuota must have room for the objects of the plan";
@@ -229,6 +240,8 @@ rules! {
         StatefulSet";
     JournalNode: "a journal from another machine may use only the nodes of its database";
     NotPromoted allow UnknownRole: "no other member may have been promoted meanwhile";
+    Restored allow DataLoss: "a copy must not replace data that the member has written since";
+    HalfRestored allow DataLoss: "a member must not start on a mixture of old and new files";
     OldRole allow SplitBrain: "a member must not return to the volume of a primary";
     StaleData allow DataLoss: "the old primary must not restart with older data than its replicas";
 }

@@ -39,6 +39,16 @@ impl<'a> Script<'a> {
     /// Takes the place of an optional part that has taken too long.
     pub const CUT_OFF: &'static str = "== cut off\n";
 
+    /// The answer of a probe without its unfinished optional part; `None` if that has not begun.
+    pub fn cut_off(stdout: &str) -> Option<Answer> {
+        let (complete, _) = stdout.split_once(Self::OPTIONAL_PART)?;
+        Some(Answer::Ended {
+            exit_code: 0,
+            stdout: [complete, Self::OPTIONAL_PART, Self::CUT_OFF].concat(),
+            stderr: String::new(),
+        })
+    }
+
     /// Creates a command from a script and its arguments.
     pub fn argv(text: &str, arguments: &[&str]) -> Vec<String> {
         ["sh", "-c", text, NAME]
@@ -118,6 +128,8 @@ impl<'a> Script<'a> {
 pub enum Outcome {
     /// It is done, by this command or before, with the value that the command returned.
     Done(String),
+    /// It is done, and the run ends with this warning.
+    Warned(String),
     /// Not yet, with the reason. Repeating the command may help, and does no harm.
     Again(String),
     /// The request was refused; retrying will not help.
@@ -161,7 +173,10 @@ impl Outcome {
             }
         };
         match word {
-            "ok" => Self::Done(rest.to_owned()),
+            "ok" => match rest.strip_prefix("warning: ") {
+                Some(warning) => Self::Warned(warning.to_owned()),
+                None => Self::Done(rest.to_owned()),
+            },
             "again" => Self::Again(reason()),
             "failed" => Self::Failed(reason()),
             "unknown" => Self::Unknown(reason()),
@@ -213,6 +228,10 @@ mod tests {
         assert_eq!(
             outcome("Welcome\nok\nok 0-1-7  x\n\n", noise),
             Outcome::Done("0-1-7  x".to_owned())
+        );
+        assert_eq!(
+            outcome("ok warning: it is slow\n", noise),
+            Outcome::Warned("it is slow".to_owned())
         );
         assert_eq!(
             outcome("ok\nagain it restarts\n", noise),

@@ -7,9 +7,10 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Attachment, Autoscaler, Claim, ContainerLog, ContainerName, CsiNode, Endpoint, Event,
-    Heartbeat, Known, Meta, Namespace, NetworkPolicy, Node, Obstacle, Oversized, Pdb, Pod, PodName,
-    Service, StorageClass, StrandedPod, Uid, Volume, VolumeUsage, Workload, WritePause,
+    Attachment, Autoscaler, Claim, ContainerLog, ContainerName, CsiNode, Deployment, EarlierImage,
+    Endpoint, Event, Heartbeat, Known, Meta, Namespace, NetworkPolicy, Node, Obstacle, Oversized,
+    Pdb, Pod, PodName, Service, StorageClass, StrandedPod, Uid, Volume, VolumeUsage, Workload,
+    WritePause,
 };
 
 /// All data that was read at one moment.
@@ -23,6 +24,8 @@ pub struct Snapshot {
     pub workloads: Vec<Workload>,
     /// The databases that are too large. Their StatefulSets are not in `workloads`.
     pub skipped: Vec<Oversized>,
+    /// The Deployments with a PVC; `None` if Deployments were not read.
+    pub deployments: Option<Vec<Deployment>>,
     /// Pods. A file may also have pods that do not belong to a StatefulSet.
     pub pods: Vec<Pod>,
     /// PersistentVolumeClaims.
@@ -55,6 +58,8 @@ pub struct Snapshot {
     pub events: Vec<Event>,
     /// The logs of members with a problem.
     pub logs: Vec<ContainerLog>,
+    /// The previous images of members that fail.
+    pub earlier_images: Vec<EarlierImage>,
     /// The usage of volumes.
     pub usage: Vec<VolumeUsage>,
     /// The output of the engines' probes.
@@ -328,6 +333,7 @@ impl Snapshot {
             taken_at: _,
             workloads,
             skipped,
+            deployments,
             pods,
             claims,
             volumes,
@@ -344,6 +350,7 @@ impl Snapshot {
             network_policies,
             events,
             logs,
+            earlier_images,
             usage,
             probes,
             runs,
@@ -355,6 +362,9 @@ impl Snapshot {
         } = other;
         self.workloads.extend(workloads);
         self.skipped.extend(skipped);
+        if let Some(deployments) = deployments {
+            self.deployments.get_or_insert_default().extend(deployments);
+        }
         self.pods.extend(pods);
         self.claims.extend(claims);
         self.volumes.extend(volumes);
@@ -371,6 +381,7 @@ impl Snapshot {
         self.network_policies.extend(network_policies);
         self.events.extend(events);
         self.logs.extend(logs);
+        self.earlier_images.extend(earlier_images);
         self.usage.extend(usage);
         self.probes.extend(probes);
         self.runs = self.runs.take().or(runs);
@@ -392,6 +403,9 @@ impl Snapshot {
             });
         }
         by_name(&mut self.workloads, |workload| &workload.meta);
+        if let Some(deployments) = &mut self.deployments {
+            by_name(deployments, |deployment| &deployment.meta);
+        }
         by_name(&mut self.pods, |pod| &pod.meta);
         by_name(&mut self.claims, |claim| &claim.meta);
         by_name(&mut self.volumes, |volume| &volume.meta);
@@ -443,6 +457,10 @@ pub struct UnfinishedRun {
     pub changes: Vec<String>,
     /// The members that it stops, starts or gives another role.
     pub members: Vec<PodName>,
+    /// The member that it stops for `debug`, or for the undo of that.
+    pub debugged: Option<PodName>,
+    /// Whether `resume` is an alternative to the undo that it needs.
+    pub may_resume: bool,
     /// Whether it changes the primary.
     pub moves_primary: bool,
     /// Set if it has paused writes, and has not resumed them.
@@ -491,6 +509,8 @@ pub enum RunState {
 pub enum Resource {
     /// StatefulSets.
     StatefulSets,
+    /// Deployments.
+    Deployments,
     /// Pods.
     Pods,
     /// PersistentVolumeClaims.
@@ -539,6 +559,7 @@ impl fmt::Display for Resource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::StatefulSets => "StatefulSets",
+            Self::Deployments => "Deployments",
             Self::Pods => "pods",
             Self::Claims => "PVCs",
             Self::Volumes => "PVs",

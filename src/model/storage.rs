@@ -6,7 +6,10 @@ use std::sync::LazyLock;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::{ClaimName, Condition, Meta, Namespace, Node, PodName, Requirement, Uid, VolumeName};
+use super::{
+    ClaimName, Condition, LargestFiles, Meta, Namespace, Node, PodName, Requirement, Uid,
+    VolumeName,
+};
 use crate::phrase::Quote;
 
 /// The label of a PV that a member used before its migration, or before that was undone. Its value
@@ -75,6 +78,8 @@ pub enum RetainedData {
     Rescued,
     /// The data of a former primary, whose unreplicated writes the failover has discarded.
     Replaced,
+    /// The data of an adoption that was undone after its former PVC was deleted.
+    Adopted,
     /// Data that the current volume of the member may lack.
     Unique,
 }
@@ -94,10 +99,16 @@ impl RetainedData {
                 .labels
                 .get(RETAINED_DATA_LABEL)
                 .map(String::as_str);
-            [Self::Superseded, Self::Copy, Self::Rescued, Self::Replaced]
-                .into_iter()
-                .find(|data| Some(data.word()) == word)
-                .unwrap_or(Self::Unique)
+            [
+                Self::Superseded,
+                Self::Copy,
+                Self::Rescued,
+                Self::Replaced,
+                Self::Adopted,
+            ]
+            .into_iter()
+            .find(|data| Some(data.word()) == word)
+            .unwrap_or(Self::Unique)
         };
         let successor = |volume: &&Volume| {
             let uid = volume
@@ -120,7 +131,7 @@ impl RetainedData {
 
     /// Whether some of the data may exist on no other volume.
     pub fn may_be_only_copy(self) -> bool {
-        matches!(self, Self::Rescued | Self::Unique)
+        matches!(self, Self::Rescued | Self::Adopted | Self::Unique)
     }
 
     /// Describes the data, as the object of a sentence.
@@ -137,6 +148,7 @@ impl RetainedData {
                 "the data of a failed member, with any writes that the others never received"
                     .to_owned()
             }
+            Self::Adopted => format!("the data that {member} had adopted before an undo"),
             Self::Unique => format!("data of {member} that its current volume may lack"),
         }
     }
@@ -170,6 +182,27 @@ fn short_hash(name: &str) -> String {
 /// The name of the temporary PVC with which a migration provisions the new volume of a PVC.
 pub fn copy_claim_name(claim: &str) -> String {
     format!("kubectl-stateful-{claim}")
+}
+
+/// The label of a PVC with the copy that `debug` has made. Its value is a [`SavedState`].
+pub const SAVED_LABEL: &str = "kubectl-stateful.io/saved";
+
+/// The progress of such a copy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::Display, strum::EnumString)]
+#[strum(serialize_all = "lowercase")]
+pub enum SavedState {
+    /// Its volume was not seen empty. It may share the directory of another volume, whose data
+    /// would be deleted with it.
+    Unchecked,
+    Partial,
+    Complete,
+    /// Complete, but it may have overwritten only a part of the files of its member.
+    Restoring,
+}
+
+/// The name of the PVC with the copy that a run of `debug` makes of `claim`.
+pub fn saved_claim_name(claim: &str, run: &str) -> String {
+    format!("kubectl-stateful-{claim}-saved-{run}")
 }
 
 /// The name of the member's PVC, from that name itself, its keeper or its temporary PVC.
@@ -468,6 +501,9 @@ pub struct VolumeUsage {
     pub used_inodes: Option<u64>,
     /// The total number of inodes; `None` if the file system does not count them.
     pub inodes: Option<u64>,
+    /// What fills it; measured in its pod, and only if it is nearly full.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub largest: Option<LargestFiles>,
     /// The time of the measurement.
     pub at: Option<Timestamp>,
     /// The seconds until it is full, if an earlier measurement shows that it grows.

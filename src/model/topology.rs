@@ -33,6 +33,10 @@ pub struct Topology {
     /// from one member.
     #[serde(skip)]
     pub has_lost_majority: bool,
+    /// Set if the pods are not one database. The analysis sets it, because it also depends on their
+    /// volumes and Services.
+    #[serde(skip)]
+    pub separation: Option<Separation>,
     /// One member for every pod of the database, in the order of ordinals.
     pub members: Vec<Member>,
     /// Who decides the roles. The analysis sets it, because it also depends on the pod templates.
@@ -65,6 +69,34 @@ pub struct Topology {
     pub objections: Vec<Objection>,
     /// Engine-specific findings.
     pub findings: Vec<Finding>,
+}
+
+/// Why the pods of a StatefulSet are not one replicated database.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Separation {
+    /// Each server has its own data, and shows no trace of replication.
+    Independent,
+    /// The servers write the same files on this PVC.
+    SharedDirectory(super::ClaimName),
+}
+
+/// An unused data directory on the volume of a server, from before the server's own.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OlderDirectory {
+    pub path: String,
+    /// When the directory of the server was created.
+    pub replaced: jiff::Timestamp,
+}
+
+impl OlderDirectory {
+    /// Reads the result of `older_directory.sh`.
+    pub fn parse(text: &str) -> Option<Self> {
+        let (seconds, path) = text.split_once(':')?;
+        Some(Self {
+            path: crate::phrase::name_or_quote(path),
+            replaced: jiff::Timestamp::from_second(seconds.parse().ok()?).ok()?,
+        })
+    }
 }
 
 /// Who decides the roles of the members.
@@ -103,6 +135,7 @@ impl Topology {
                 .collect(),
             authority: Authority::Unknown,
             has_lost_majority: false,
+            separation: None,
             sync: None,
             slots: Vec::new(),
             members_without_pod: Known::unknown(why),
@@ -196,6 +229,11 @@ impl Topology {
         (workload.database.is_some() || self.is_peer_cluster()) && self.has_several_clusters()
     }
 
+    /// Whether each server is a database of its own.
+    pub fn has_independent_servers(&self) -> bool {
+        self.separation == Some(Separation::Independent)
+    }
+
     /// The members that are the primary, or the leader of their peers.
     pub fn leaders(&self) -> impl Iterator<Item = &Member> {
         self.members
@@ -283,6 +321,14 @@ pub struct Member {
     /// The directory of its data, if the server reports that.
     #[serde(skip)]
     pub data_directory: Option<String>,
+    /// The file to which it saves its data, if it serves that from memory.
+    #[serde(skip)]
+    pub snapshot_file: Option<String>,
+    #[serde(skip)]
+    pub older_directory: Option<OlderDirectory>,
+    /// Whether it shows no trace of replication, as a source or as a replica.
+    #[serde(skip)]
+    pub is_standalone: bool,
     /// When its data was initialised, if the identifier of that has a time.
     #[serde(skip)]
     pub initialised: Option<jiff::Timestamp>,
@@ -336,6 +382,9 @@ impl Member {
             connections: None,
             system_id: None,
             data_directory: None,
+            snapshot_file: None,
+            older_directory: None,
+            is_standalone: false,
             initialised: None,
             slot: None,
             followers: None,

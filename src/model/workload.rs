@@ -1,6 +1,7 @@
 //! StatefulSets.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use itertools::Itertools;
 
@@ -14,6 +15,22 @@ pub const DATABASE_ANNOTATION: &str = "kubectl-stateful.io/database";
 /// The annotation of a StatefulSet with its own update strategy, as JSON, while `rollout` has set
 /// `OnDelete`.
 pub const STRATEGY_ANNOTATION: &str = "kubectl-stateful.io/update-strategy";
+
+/// The annotation of a StatefulSet with a time. Data that was created until then is intended,
+/// whatever older data exists.
+pub const DATA_ACCEPTED_ANNOTATION: &str = "kubectl-stateful.io/data-accepted";
+
+/// A Deployment whose pods mount a PVC.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Deployment {
+    pub meta: Meta,
+    pub replicas: u32,
+    /// Whether an update stops the old pods first: the strategy `Recreate`.
+    pub is_recreated: bool,
+    pub containers: Vec<ContainerSpec>,
+    /// Its PVCs, each with the name of its volume.
+    pub claims: Vec<(String, ClaimName)>,
+}
 
 /// A database whose members run in several StatefulSets of one namespace.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
@@ -302,6 +319,13 @@ pub fn split_ordinal(name: &str) -> Option<(&str, u32)> {
     Some((stem, parse_ordinal(ordinal)?))
 }
 
+/// Whether the names of two pods differ at most in their ordinals.
+pub fn in_same_statefulset(pod: &str, other: &str) -> bool {
+    split_ordinal(pod)
+        .zip(split_ordinal(other))
+        .is_some_and(|((set, _), (other_set, _))| set == other_set)
+}
+
 /// The order in which pods are created and deleted (`spec.podManagementPolicy`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum PodManagement {
@@ -356,6 +380,12 @@ pub struct PodTemplate {
     pub annotations: BTreeMap<String, String>,
     /// The containers, without init containers.
     pub containers: Vec<ContainerSpec>,
+    /// The user of the containers that set none themselves.
+    pub run_as_user: Option<i64>,
+    /// The group to which the kubelet gives the volumes.
+    pub fs_group: Option<i64>,
+    /// The init containers, each with its image.
+    pub init_images: Vec<(ContainerName, String)>,
     /// The volumes that init containers mount for writing: name of the container and of the volume.
     /// Sidecars are left out.
     pub init_mounts: Vec<(ContainerName, String)>,
@@ -380,6 +410,10 @@ pub struct ContainerSpec {
     pub limits: super::Amounts,
     /// Its declared ports.
     pub ports: Vec<u16>,
+    /// Those that have a name.
+    pub port_names: BTreeMap<String, u16>,
+    /// The user in its own security context.
+    pub run_as_user: Option<i64>,
     /// The names of its environment variables, never their values.
     pub env_names: Vec<String>,
     /// Its volume mounts: volume name and path.
@@ -392,6 +426,13 @@ pub struct ContainerSpec {
     /// The options of etcd for the TLS between its members, without their prefix `--peer-`:
     /// `cert-file=/tls/peer.crt`.
     pub peer_options: Vec<String>,
+    /// Whether the arguments of Redis are known to have neither `masterauth` nor `masteruser`.
+    pub omits_replication_login: bool,
+    pub max_connections: Option<super::ConnectionsArgument>,
+    /// The `initialDelaySeconds` of its liveness probe, if it has that probe.
+    pub liveness_delay_seconds: Option<i32>,
+    /// The `failureThreshold` of its startup probe, if it has that probe.
+    pub startup_failure_threshold: Option<i32>,
     /// Whether it has a readiness probe. Without one, "ready" only means "started".
     pub readiness_probe: bool,
     /// Whether that probe asks for the role, so that a Service of all members leads to the primary.
@@ -416,6 +457,17 @@ impl ContainerSpec {
         let (_, tag) = path.rsplit('/').next()?.split_once(':')?;
         super::is_name(tag).then_some(tag)
     }
+}
+
+/// The innermost of some [`ContainerSpec::mounts`] that contains a path. It hides the outer ones.
+pub fn mount_containing<'m>(
+    mounts: impl IntoIterator<Item = &'m (String, String)>,
+    path: &str,
+) -> Option<&'m (String, String)> {
+    mounts
+        .into_iter()
+        .filter(|(_, mount)| Path::new(path).starts_with(mount))
+        .max_by_key(|(_, mount)| mount.len())
 }
 
 /// The last part of an image's repository, without registry, tag and digest.

@@ -71,6 +71,17 @@ pub(crate) fn kubectl(template: &str, names: &[&dyn Display]) -> CommandLine {
     CommandLine::new(super::command(template, names))
 }
 
+/// Builds the call of `stateful exec` for a program, which is written as in a shell.
+pub(crate) fn stateful_exec(
+    pod: &dyn Display,
+    namespace: &dyn Display,
+    program: &str,
+) -> CommandLine {
+    kubectl("stateful exec {} -n {}", &[pod, namespace])
+        .followed_by("--")
+        .followed_by(program)
+}
+
 impl CommandLine {
     /// One call of kubectl, with arguments whose names have passed [`super::command`].
     pub(crate) fn new(arguments: String) -> Self {
@@ -91,9 +102,23 @@ impl CommandLine {
         self
     }
 
+    /// Appends `--` and the quoted words of a program, if there are any.
+    pub(crate) fn running(self, program: &[String]) -> Self {
+        if program.is_empty() {
+            return self;
+        }
+        let words = program.iter().map(|word| quote(word)).join(" ");
+        self.followed_by("--").followed_by(&words)
+    }
+
     /// Runs `next` if this command succeeds.
     pub(crate) fn and(self, next: Self) -> Self {
         self.chain("&&", next)
+    }
+
+    /// Runs `next` if this command fails.
+    pub(crate) fn or(self, next: Self) -> Self {
+        self.chain("||", next)
     }
 
     /// Passes the output of this command to `next`.

@@ -7,8 +7,8 @@ mod quote;
 
 use std::fmt::Display;
 
-pub(crate) use command_line::kubectl;
 pub use command_line::{CommandLine, Flags};
+pub(crate) use command_line::{kubectl, stateful_exec};
 pub(crate) use mask::mask;
 pub use message::{Text, ToText};
 pub(crate) use message::{TextBuilder, text};

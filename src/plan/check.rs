@@ -137,10 +137,17 @@ pub enum MemberIs {
     /// Not known to be unable to start, as with a crash loop. It ends a wait that could only time
     /// out.
     NotFailing,
+    /// Like [`Self::NotFailing`], but the first crash counts: it shows that a repair has failed.
+    NotCrashed,
     /// Not removed by a scale-down.
     InRange,
+    /// Ready, or before that with a server that responds as a primary or a replica.
+    Started,
     /// With a ready pod.
     Ready,
+    /// Ready with a server that responds, or with one that rejects the login. Its readiness probe
+    /// may use the same password.
+    Responding,
     /// A new member of the cluster of the others that has caught up.
     InSync,
     /// Back in its cluster with a role, and with all its data.
@@ -261,6 +268,11 @@ pub enum SafeTo {
     },
     /// Start a peer with empty volumes: the others have a complete copy of all its data.
     Empty(PodName),
+    /// Stop a pod for a shell on its volumes.
+    Debug {
+        pod: ObjectRef,
+        state: PlannedState,
+    },
     /// Evict a pod from a node that is drained.
     Evict {
         pod: ObjectRef,

@@ -3,7 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Check, ObjectRef, Operation, Permission, Relocation, ResizeEffect, Stage, Touch, WorkloadRef,
+    Adoption, Check, DebugStage, DebugTarget, ObjectRef, Operation, Permission, Relocation,
+    ResizeEffect, Stage, Touch, WholeVolume, WorkloadRef,
 };
 use crate::model::{AddressList, AddressListKind, ContainerName, NodeName, Pod, PodName};
 
@@ -168,6 +169,8 @@ pub enum Effect {
     },
     /// Gives a held or fenced member the volumes of another one. A `Release` must follow.
     Rebind(Box<Rebinding>),
+    /// One stage of giving a member a volume from outside its database.
+    Adopt(Box<Adoption>),
     /// Adds the out-of-service taint to a node that is down, or removes it. With the taint,
     /// Kubernetes force-deletes the pods there and detaches their volumes without its kubelet.
     /// <https://kubernetes.io/docs/concepts/cluster-administration/node-shutdown/#non-graceful-node-shutdown>
@@ -193,6 +196,11 @@ pub enum Effect {
         stage: Stage,
         /// The migration.
         relocation: Box<Relocation>,
+    },
+    /// One stage of `debug`, in the helper pod of a held member.
+    Debug {
+        stage: DebugStage,
+        target: Box<DebugTarget>,
     },
     /// Changes nothing: the step only waits for its conditions.
     Wait { description: String },
@@ -244,6 +252,8 @@ pub enum HelperVolumes {
     Fenced(Vec<BoundVolume>),
     /// The new volumes of a rebuild.
     Replacements,
+    /// Any one PVC, mounted without a `subPath`, instead of the volumes of the member.
+    Whole(WholeVolume),
     /// The volumes of a member that is added. Their PVCs are created from the templates.
     First,
 }
@@ -368,6 +378,7 @@ impl std::fmt::Display for Effect {
                     set.name
                 )
             }
+            Self::Adopt(adoption) => adoption.fmt(f),
             Self::Resize(effect) => effect.fmt(f),
             Self::SnapshotClaims { claims } => {
                 let claims = super::resize::claim_names(claims.iter().map(|(claim, _)| claim));
@@ -471,6 +482,7 @@ impl std::fmt::Display for Effect {
                 }
                 Ok(())
             }
+            Self::Debug { stage, target } => f.write_str(&stage.description(target)),
             Self::RunHelperPod(helper) => f.write_str(&helper.description),
 
             Self::DeleteHelperPod { member, .. } => {
@@ -506,6 +518,7 @@ impl Effect {
     /// Whether it may be interrupted while it runs, and started again later.
     pub fn is_interruptible(&self) -> bool {
         matches!(self, Self::Relocate { stage, .. } if stage.is_interruptible())
+            || matches!(self, Self::Debug { .. })
     }
 
     /// Whether it ends the hold or the reservation of a node that an earlier effect has begun.
@@ -576,6 +589,8 @@ impl Effect {
                 vec![member.as_str()]
             }
             Self::Relocate { relocation, .. } => vec![relocation.member.as_str()],
+            Self::Debug { target, .. } => vec![target.member.as_str()],
+            Self::Adopt(adoption) => vec![adoption.member.as_str()],
             Self::Rebind(rebinding) => vec![rebinding.member.as_str()],
             Self::Resize(ResizeEffect::Pod { member, .. }) => vec![member.as_str()],
             Self::Command { .. }
@@ -682,6 +697,8 @@ impl Effect {
             }
             Self::Evict { .. } => vec![Permission::new("create", "", "pods/eviction")],
             Self::Relocate { .. } => Stage::permissions(),
+            Self::Debug { stage, .. } => stage.permissions(),
+            Self::Adopt(adoption) => adoption.permissions(),
             Self::Resize(effect) => effect.permissions(),
             Self::SnapshotClaims { .. } => vec![
                 Permission::new("get", "", "persistentvolumeclaims"),
@@ -700,7 +717,9 @@ impl HelperPod {
             HelperVolumes::Fenced(volumes) if !volumes.is_empty() => {
                 storage_permissions(&["get", "create", "patch"])
             }
-            HelperVolumes::Fenced(_) | HelperVolumes::Replacements => Vec::new(),
+            HelperVolumes::Fenced(_) | HelperVolumes::Replacements | HelperVolumes::Whole(_) => {
+                Vec::new()
+            }
             HelperVolumes::First => vec![Permission::new("create", "", "persistentvolumeclaims")],
         };
         needed.extend([
@@ -717,7 +736,7 @@ impl HelperPod {
 }
 
 /// The permissions to change the PVC of a PV, and these verbs for PVCs.
-fn storage_permissions(claim_verbs: &[&'static str]) -> Vec<Permission> {
+pub(super) fn storage_permissions(claim_verbs: &[&'static str]) -> Vec<Permission> {
     let claims = claim_verbs
         .iter()
         .map(|verb| Permission::new(verb, "", "persistentvolumeclaims"));
@@ -726,7 +745,7 @@ fn storage_permissions(claim_verbs: &[&'static str]) -> Vec<Permission> {
         .collect()
 }
 
-fn pod_permissions(verbs: &[&'static str]) -> Vec<Permission> {
+pub(super) fn pod_permissions(verbs: &[&'static str]) -> Vec<Permission> {
     verbs
         .iter()
         .map(|verb| Permission::new(verb, "", "pods"))

@@ -10,7 +10,7 @@ use super::{
     BoundVolume, Effect, EndpointTarget, HelperPod, HelperVolumes, Operation, Plan, Process,
     Progress, Relocation, ResizeEffect, Run, Sequence, Stage, Step, Undo,
 };
-use crate::model::{AddressList, PodName, copy_claim_name};
+use crate::model::{AddressList, PodName, copy_claim_name, kept_claim};
 
 /// Something that an effect changes or uses, besides the StatefulSets of its plan and their
 /// [members](Effect::members).
@@ -35,6 +35,8 @@ pub enum Touch<'p> {
     Node(&'p str, NodeUse<'p>),
     /// An image other than that of the member.
     Image(&'p str),
+    /// A helper pod that runs as root, although the member may not.
+    Root,
     /// The selector of a Service.
     Selector(&'p str),
     /// An address of a Service without selector.
@@ -76,6 +78,7 @@ impl fmt::Display for Touch<'_> {
             Self::NewVolume(claim) => write!(f, "the PV of pvc/{}", copy_claim_name(claim)),
             Self::Node(name, _) => write!(f, "node/{name}"),
             Self::Image(image) => write!(f, "the image {image}"),
+            Self::Root => f.write_str("a helper pod that runs as root"),
             Self::Selector(service) => write!(f, "service/{service}"),
             Self::Endpoint { list, from, to } => {
                 write!(
@@ -216,6 +219,7 @@ impl Sequence {
         let copy = match self {
             Self::Rolling(rolling) => rolling.storage.as_ref().map(|storage| &storage.copy),
             Self::Migration { options, .. } => Some(&options.copy),
+            Self::Adoption { .. } => None,
             Self::Drain(drain) => {
                 found.push(Touch::MembersOn(drain.node.as_str()));
                 Some(&drain.options.copy)
@@ -268,6 +272,7 @@ impl Effect {
             Self::DeleteClaim { claim } => vec![Touch::Claim(&claim.name)],
             Self::DeleteVolume { volume, .. } => vec![of_volume(&volume.name)],
             Self::Fence { volumes, .. } => of_volumes(volumes),
+            Self::Adopt(adoption) => adoption.touches(),
             Self::Rebind(rebinding) => {
                 let mut found = Vec::new();
                 for claim in &rebinding.claims {
@@ -297,6 +302,7 @@ impl Effect {
                 };
                 vec![Touch::Node(&node.name, usage)]
             }
+            Self::Debug { target, .. } => target.touches(),
             Self::Relocate { stage, relocation } => of_relocation(*stage, relocation),
             Self::SetReplicas { .. }
             | Self::Label { .. }
@@ -332,11 +338,20 @@ fn of_helper(helper: &HelperPod) -> Vec<Touch<'_>> {
         pod: helper.member.as_str(),
         operation: &helper.operation,
     });
+    if let HelperVolumes::Whole(volume) = &helper.volumes {
+        let claim = volume.claim.as_str();
+        found.push(Touch::Claim(kept_claim(claim).unwrap_or(claim)));
+        if volume.as_root {
+            found.push(Touch::Root);
+        }
+    }
     if let Some(node) = &helper.node {
         let usage = match helper.volumes {
             // Without a proof, the scheduler chooses the node.
             HelperVolumes::Fenced(_) => NodeUse::Mention,
-            HelperVolumes::Replacements | HelperVolumes::First => NodeUse::Reserve,
+            HelperVolumes::Replacements | HelperVolumes::Whole(_) | HelperVolumes::First => {
+                NodeUse::Reserve
+            }
         };
         found.push(Touch::Node(node.as_str(), usage));
     }

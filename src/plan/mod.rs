@@ -10,7 +10,9 @@
 //! This module does no I/O. The same value is printed by a dry run, approved by a person, stored in
 //! the journal and executed: there is no separate code path for dry runs.
 
+mod adoption;
 mod check;
+mod debug;
 mod effect;
 mod event;
 mod footprint;
@@ -39,10 +41,12 @@ use crate::model::{
     deserialize_name,
 };
 use crate::phrase::Text;
+pub use adoption::{Adoption, AdoptionStage, RESTORED_PREFIX, WholeVolume, restored_claim};
 pub use check::{
     Check, ClaimIs, EngineCheck, HelperIs, MemberIs, NodeIs, PodIs, RolesHave, RouteIs, SafeTo,
     SetHas, VolumeIs,
 };
+pub use debug::{DebugStage, DebugTarget};
 pub use effect::{
     AppliedWhen, BoundVolume, Effect, EndpointTarget, HELPER_INPUT, HelperPod, HelperVolumes,
     Process, Rebinding, ReboundClaim,
@@ -69,7 +73,7 @@ pub use restart::{PlannedState, RestartKind, Revert, RollingRestart};
 pub use run::{JournalEntry, JournalEvent, Progress, ROLES_KNOWN_FOR, Run, RunStatus, Unreadable};
 pub use sequence::{Drain, MigrateOptions, Sequence};
 pub use step::{Reversal, Step, Timeout, Undo, When};
-pub use summary::{Consequences, Summary};
+pub use summary::{Comparison, Consequences, Summary};
 
 /// The version of the stored format. Journals of other versions are refused.
 pub const FORMAT: u32 = 5;
@@ -186,10 +190,16 @@ pub enum Goal {
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         empty: bool,
     },
+    /// Read the volume of a member, and the one that it is to adopt.
+    Inspect { pod: PodName },
+    /// Start a member with the data on an existing volume.
+    Adopt { pod: PodName },
     /// Delete the old volumes that migrations and rebuilds have kept.
     Cleanup,
     /// Replace the pod of a member.
     Restart { pod: PodName },
+    /// Stop a member for a shell on its volumes.
+    Debug { pod: PodName },
     /// Keep new pods off a node that is drained.
     Cordon { node: NodeName },
     /// Stop a member on a cordoned node.
@@ -243,10 +253,13 @@ impl Goal {
                 .collect(),
             Self::StepDown { pod }
             | Self::LeadShards { pod }
+            | Self::Adopt { pod }
             | Self::Migrate { pod, .. }
             | Self::Restart { pod }
+            | Self::Debug { pod }
             | Self::Evict { pod, .. } => vec![pod.clone()],
             Self::Cleanup
+            | Self::Inspect { .. }
             | Self::Cordon { .. }
             | Self::Rollout { .. }
             | Self::Resize(_)
@@ -315,10 +328,13 @@ impl std::fmt::Display for Goal {
             }
             Self::StepDown { pod } => write!(f, "step down {pod}"),
             Self::LeadShards { pod } => write!(f, "promote {pod} in its shards"),
+            Self::Inspect { pod } => write!(f, "read volumes for {pod}"),
+            Self::Adopt { pod } => write!(f, "adopt data for {pod}"),
             Self::ReadPositions => write!(f, "read positions"),
             Self::Recover { from } => write!(f, "recover from {from}"),
             Self::Cleanup => write!(f, "cleanup"),
             Self::Restart { pod } => write!(f, "restart {pod}"),
+            Self::Debug { pod } => write!(f, "debug {pod}"),
             Self::Cordon { node } => write!(f, "cordon {node}"),
             Self::Evict { pod, moves: true } => write!(f, "move {pod}"),
             Self::Evict { pod, moves: false } => write!(f, "stop {pod}"),
@@ -339,6 +355,13 @@ pub struct Confirmation {
     /// The statement that the user confirms: "unreplicated transactions on db-0 are lost".
     pub statement: String,
     pub word: String,
+}
+
+impl Confirmation {
+    /// Whether `--yes` replaces it only together with `--allow node-off`.
+    pub fn is_about_node_off(&self) -> bool {
+        self.statement.contains(" is powered off")
+    }
 }
 
 /// A former primary that does not run after a promotion.
@@ -493,6 +516,17 @@ impl Plan {
         self.steps().enumerate().filter_map(|(index, step)| {
             if let Effect::Rebind(rebinding) = &step.effect {
                 Some((index, rebinding.as_ref()))
+            } else {
+                None
+            }
+        })
+    }
+
+    /// The stages of an adoption, with the numbers of their steps.
+    pub fn adoption_stages(&self) -> impl Iterator<Item = (usize, &AdoptionStage)> {
+        self.steps().enumerate().filter_map(|(index, step)| {
+            if let Effect::Adopt(adoption) = &step.effect {
+                Some((index, &adoption.stage))
             } else {
                 None
             }

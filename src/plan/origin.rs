@@ -364,10 +364,12 @@ fn reword_effect(effect: &mut Effect) {
         | Effect::Release { .. }
         | Effect::Fence { .. }
         | Effect::Rebind(_)
+        | Effect::Adopt(_)
         | Effect::OutOfService { .. }
         | Effect::DeletePod { .. }
         | Effect::Evict { .. }
         | Effect::Relocate { .. }
+        | Effect::Debug { .. }
         | Effect::DeleteHelperPod { .. } => {}
     }
 }

@@ -16,6 +16,8 @@ pub enum Sequence {
         pod: PodName,
         options: MigrateOptions,
     },
+    /// The rebuild of the replicas that an adoption has fenced.
+    Adoption { replicas: Vec<PodName> },
     /// `drain`. What remains follows from the state of the node.
     Drain(Drain),
 }
@@ -52,6 +54,7 @@ impl Sequence {
         match self {
             Self::Rolling(rolling) => rolling.kind.noun(),
             Self::Migration { .. } => "migration",
+            Self::Adoption { .. } => "adoption",
             Self::Drain(_) => "drain",
         }
     }

@@ -65,6 +65,9 @@ pub enum When {
     /// Unless the effect was applied already. For undo steps: what they revert may never have been
     /// done.
     UnlessApplied,
+    /// Always, but if it is refused, or still fails after half of the timeout, the run continues
+    /// with a warning. The checks of the step must hold all the same.
+    IfPossible,
 }
 
 /// A timeout, in seconds.
@@ -118,6 +121,13 @@ pub struct Reversal {
 }
 
 impl Undo {
+    /// Creates the undo of a step that needs none.
+    pub fn not_needed(why: &str) -> Self {
+        Self::NotNeeded {
+            why: why.to_owned(),
+        }
+    }
+
     /// Creates an undo with a step of its own.
     pub fn by(effect: Effect, applied_when: AppliedWhen, ensures: Vec<Check>) -> Self {
         Self::Reverse(Box::new(Reversal {

@@ -17,12 +17,21 @@ pub struct Summary {
     /// A statement on the data that no override makes untrue, such as a loss.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub data: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub comparison: Option<Box<Comparison>>,
     /// The effect on clients.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub clients: String,
     /// An effect that concerns neither data nor clients.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub result: String,
+}
+
+/// The two volumes of an adoption, each with its name, its age and its data.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Comparison {
+    pub adopted: String,
+    pub replaced: String,
 }
 
 /// The lines above a question. Any of them may be empty.
@@ -186,6 +195,7 @@ fn risk_to_data(rule: Rule) -> Option<&'static str> {
         Rule::AllData => "all data is LOST, on all members",
         Rule::EmptyPrimary => "all data may be LOST: the primary may start without it",
         Rule::Ephemeral => "all data outside of PVCs is LOST with its pod",
+        Rule::Restored => "all writes since the copy are LOST",
         Rule::Unlogged => "the rows of all unlogged tables are LOST",
         Rule::Subscribers => "consumers of replication slots may MISS changes",
         Rule::Errant => "members may DIFFER by errant transactions",

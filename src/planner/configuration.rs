@@ -6,15 +6,15 @@ use std::collections::BTreeSet;
 use super::promote::member_server;
 use super::{Action, START_TIMEOUT, Situation, reconnect};
 use crate::engine::MemberServer;
-use crate::engine::configuration::Configurator;
+use crate::engine::configuration::{Configurator, MemoryKeeper};
 use crate::model::{
-    Applies, Configuration, EntryKey, Known, Objection, Place, PodName, Role, Rule, Verdict,
-    entry_names,
+    Applies, Configuration, EntryKey, EntryKind, Known, Objection, Place, PodName, Role, Rule,
+    Verdict, entry_names,
 };
 use crate::phrase::{few, list, text};
 use crate::plan::{
-    AppliedWhen, Check, Effect, Goal, MemberIs, OnFailure, OnInterruption, Phase, Plan, PodIs,
-    RolesHave, SafeTo, Stage, Step, Timeout, Undo,
+    AppliedWhen, Check, Effect, Goal, MemberIs, OnFailure, OnInterruption, Outage, Phase, Plan,
+    PodIs, RolesHave, SafeTo, SetHas, Stage, Step, Timeout, Undo, When,
 };
 
 const TIMEOUT: Timeout = Timeout::seconds(60);
@@ -97,7 +97,11 @@ impl<'s> Handover<'s> {
             self.configurator.revert.with(&[]),
         );
         let undo = Undo::by(revert, AppliedWhen::Idempotent, Vec::new());
+        // This check also makes the run read the configurations for the others of this step: a
+        // setting that the replica is about to get is no objection to its promotion.
+        let own = &self.wanted.keys_with(|entry| entry.place != Place::Default) & &self.carried;
         Step {
+            requires: vec![has_entries(&from, &own)],
             ensures: vec![is_like(&to, &from, &self.left)],
             ..Step::idempotent(effect, undo, TIMEOUT)
         }
@@ -110,7 +114,7 @@ impl<'s> Handover<'s> {
             format!("delete any old backup of the configuration on {to}"),
             self.configurator.discard.with(&[]),
         );
-        Step::idempotent(effect, no_undo("its run has ended"), TIMEOUT)
+        Step::idempotent(effect, Undo::not_needed("its run has ended"), TIMEOUT)
     }
 
     /// `member` has the volume of the replica by then.
@@ -124,7 +128,7 @@ impl<'s> Handover<'s> {
         );
         Step::idempotent(
             effect,
-            no_undo("the members stay configured alike"),
+            Undo::not_needed("the members stay configured alike"),
             TIMEOUT,
         )
     }
@@ -134,6 +138,11 @@ impl<'s> Handover<'s> {
         let mut caveats = Vec::new();
         if !self.left.is_empty() {
             caveats.push(format!("NOT carried over: {}", all(&self.left)));
+        }
+        let replaced = self.wanted.replaced_on(self.present);
+        if !replaced.is_empty() {
+            let to = self.replica.name();
+            caveats.push(format!("DELETED or RESET on {to}: {}", all(&replaced)));
         }
         let mut waiting = Keys::new();
         if restart == CandidateRestart::Never {
@@ -164,16 +173,19 @@ struct Volatile {
 
 impl Volatile {
     fn of(situation: &Situation<'_>, member: &PodName, is_awaited: bool) -> Self {
-        let Some(configuration) = situation.topology.configuration_of(member) else {
-            return Self::default();
-        };
-        let configurator = situation.engine.configurator.as_ref();
         // A restart that is the cure for a member must not depend on commands in it.
         let can_keep = is_awaited
-            && configurator.is_some_and(|engine| engine.memory.is_some())
             && situation
                 .pod(member)
                 .is_some_and(|pod| pod.is_ready() && !pod.claims.is_empty());
+        Self::divided(situation, member, can_keep)
+    }
+
+    fn divided(situation: &Situation<'_>, member: &PodName, can_keep: bool) -> Self {
+        let Some(configuration) = situation.topology.configuration_of(member) else {
+            return Self::default();
+        };
+        let can_keep = can_keep && memory_keeper(situation).is_some();
         let in_memory = configuration.keys_with(|entry| entry.place == Place::Memory);
         let settable = configuration.keys_with(|entry| can_keep && entry.applies == Applies::Now);
         Self {
@@ -194,17 +206,25 @@ impl Volatile {
 }
 
 /// The steps before and after a restart that keep entries in memory.
-struct Keeping {
-    save: Step,
-    restore: Step,
+pub(super) struct Keeping {
+    pub(super) save: Step,
+    pub(super) restore: Step,
 }
 
 impl Keeping {
+    pub(super) fn for_restart(situation: &Situation<'_>, member: &PodName) -> Option<Self> {
+        Self::new(
+            situation,
+            member,
+            &Volatile::of(situation, member, true).kept,
+        )
+    }
+
     fn new(situation: &Situation<'_>, member: &PodName, keys: &Keys) -> Option<Self> {
         if keys.is_empty() {
             return None;
         }
-        let memory = situation.engine.configurator.as_ref()?.memory.as_ref()?;
+        let memory = memory_keeper(situation)?;
         let server = member_server(situation, member).ok()?;
         let save = server.command(
             format!(
@@ -213,20 +233,41 @@ impl Keeping {
             ),
             memory.save.with_entries(keys),
         );
-        let restore = server.poll(
-            format!("apply the saved configuration on {member}"),
-            memory.restore.with(&[]),
-        );
+        let restore = restore_on(&server, memory);
         let undo = Undo::by(restore.clone(), AppliedWhen::Idempotent, Vec::new());
         Some(Self {
             save: Step::idempotent(save, undo, TIMEOUT),
             restore: Step::idempotent(
                 restore,
-                no_undo("these are the earlier values"),
+                Undo::not_needed("these are the earlier values"),
                 START_TIMEOUT,
             ),
         })
     }
+}
+
+fn memory_keeper<'s>(situation: &'s Situation<'_>) -> Option<&'s MemoryKeeper> {
+    situation.engine.configurator.as_ref()?.memory.as_ref()
+}
+
+fn restore_on(server: &MemberServer, memory: &MemoryKeeper) -> Effect {
+    server.poll(
+        format!("apply the saved configuration on {}", server.name()),
+        memory.restore.with(&[]),
+    )
+}
+
+/// The step of a plan that applies saved entries.
+pub(super) fn restore_step(situation: &Situation<'_>, plan: &Plan) -> Option<Step> {
+    let memory = memory_keeper(situation)?;
+    for step in plan.steps() {
+        if let Effect::Poll { operation, .. } = &step.effect
+            && *operation == memory.restore.with(&[])
+        {
+            return Some(step.clone());
+        }
+    }
+    None
 }
 
 /// Refuses a switchover if the query has failed on only one of the two members. If it fails on
@@ -255,8 +296,7 @@ pub(super) fn around_promotion(situation: &Situation<'_>, from: &PodName, mut pl
     };
     let is_exchange = matches!(plan.goal, Goal::Exchange { .. });
     if plan.goal.is_failover() {
-        plan.caveats
-            .extend(failover_caveats(situation, &to, is_exchange));
+        plan.caveats.extend(failover_caveat(situation, &to));
         return plan;
     }
     let restart = if is_exchange {
@@ -331,6 +371,52 @@ pub(super) fn around_promotion(situation: &Situation<'_>, from: &PodName, mut pl
     enclose(plan, preparation, last_steps, checks)
 }
 
+/// Gives `primary` the entries that the candidate has in memory. Neither of the two steps may keep
+/// the failover from restoring writes.
+pub(super) fn around_failover_by_exchange(
+    situation: &Situation<'_>,
+    primary: &MemberServer,
+    candidate: &PodName,
+    mut plan: Plan,
+) -> Plan {
+    // The readiness of the candidate does not count: its probe may need the failed primary.
+    let mut volatile = Volatile::divided(situation, candidate, true);
+    let has_enough_replicas = plan
+        .phases
+        .iter()
+        .any(|phase| phase.outage == Some(Outage::CommitsWait));
+    if !has_enough_replicas
+        && let Some(name) = memory_keeper(situation).and_then(|memory| memory.required_replicas)
+    {
+        let blocking = volatile.kept.iter().filter(|key| key.name == name);
+        volatile.lost.extend(blocking.cloned());
+        volatile.kept.retain(|key| key.name != name);
+    }
+    plan.caveats
+        .extend(caveats_of_start(situation, candidate, &volatile));
+
+    if let Some(memory) = memory_keeper(situation)
+        && let Some(keeping) = Keeping::new(situation, candidate, &volatile.kept)
+        && let Some(first) = plan.phases.first_mut()
+    {
+        // The engine's own steps change settings, so this one is the first.
+        let save = Step {
+            when: When::IfPossible,
+            requires: vec![Check::Safe(SafeTo::Promote(candidate.clone()))],
+            undo: Undo::not_needed("it only writes a file"),
+            ..keeping.save
+        };
+        first.steps.insert(0, save);
+        let restore = Step {
+            when: When::IfPossible,
+            effect: restore_on(primary, memory),
+            ..keeping.restore
+        };
+        insert_after_start(&mut plan, &primary.name(), restore);
+    }
+    plan
+}
+
 /// Completes a plan that starts a member again with its data. Unless the member `is_awaited`, the
 /// plan ends before that.
 pub(super) fn around_restart(
@@ -351,31 +437,78 @@ pub(super) fn around_restart(
     };
     let checks = vec![has_entries(member, &kept)];
     let mut restore = keeping.restore;
-    let Some((phase, index)) = wait_for_new_pod(&plan) else {
+    let Some((phase, index)) = wait_for_new_pod(&plan, member) else {
         return enclose(plan, preparation, vec![restore], checks);
     };
 
     // Clients and replicas may log in as a user that only the restore creates again.
     let steps = &mut plan.phases[phase].steps;
-    reconnect::defer_replica_checks(member, &mut steps[index], &mut restore);
+    if steps[index].ensures.iter().any(is_pod_gone) {
+        defer_readiness(member, &mut steps[index], &mut restore);
+    } else {
+        reconnect::defer_replica_checks(member, &mut steps[index], &mut restore);
+    }
     steps.insert(index + 1, restore);
     enclose(plan, preparation, Vec::new(), checks)
 }
 
-/// The phase and the index of the step after which a restarted member serves again. A migration
-/// finishes first, so that a failed restore cannot leave its volumes in a temporary state.
-fn wait_for_new_pod(plan: &Plan) -> Option<(usize, usize)> {
-    if matches!(plan.goal, Goal::Migrate { .. }) {
-        return None;
-    }
-    let is_replaced = |check: &Check| matches!(check, Check::Pod(_, PodIs::Replaced));
+/// The phase and the index of the step after which a restarted member serves again.
+fn wait_for_new_pod(plan: &Plan, member: &PodName) -> Option<(usize, usize)> {
+    let is_replaced = |check: &Check| {
+        matches!(
+            check,
+            Check::Pod(_, PodIs::Replaced | PodIs::Reattached { .. })
+                | Check::Member(_, MemberIs::RunningOn { .. })
+        )
+    };
     let waits = |step: &Step| step.ensures.iter().any(is_replaced);
+    // A primary serves clients before the steps that its engine adds after this wait.
+    let is_primary = Check::Roles(RolesHave::Primary(member.clone()));
+    let waits_for_primary =
+        |step: &Step| step.ensures.contains(&is_primary) && step.ensures.iter().any(is_pod_gone);
     for (number, phase) in plan.phases.iter().enumerate() {
+        if let Some(index) = phase.steps.iter().position(waits_for_primary) {
+            return Some((number, index));
+        }
         if let Some(index) = phase.steps.iter().rposition(waits) {
             return Some((number, index));
         }
     }
     None
+}
+
+fn is_pod_gone(check: &Check) -> bool {
+    matches!(check, Check::Pod(_, PodIs::Deleted | PodIs::Replaced))
+}
+
+/// Lets `start` wait only until the new server responds, and `restore` for everything else: a
+/// Service sends clients to a pod as soon as that is ready.
+fn defer_readiness(member: &PodName, start: &mut Step, restore: &mut Step) {
+    let can_start = Check::Member(member.clone(), MemberIs::NotFailing);
+    let mut started = vec![
+        can_start.clone(),
+        Check::Member(member.clone(), MemberIs::Started),
+    ];
+    for check in std::mem::take(&mut start.ensures) {
+        if let Check::Pod(old, PodIs::Deleted | PodIs::Replaced) = &check {
+            started.insert(0, Check::Pod(old.clone(), PodIs::Deleted));
+        }
+        // The role and the data are checked as the server has started with them.
+        if matches!(
+            check,
+            Check::Engine(_) | Check::Roles(_) | Check::Set(SetHas::Pods(_))
+        ) {
+            started.push(check);
+        } else if !matches!(check, Check::Pod(_, PodIs::Deleted)) {
+            restore.ensures.push(check);
+        }
+    }
+    start.ensures = started;
+    if let Effect::Wait { description } = &mut start.effect {
+        *description = format!("wait for {member} to start");
+    }
+    restore.requires.push(can_start);
+    restore.timeout = restore.timeout.max(start.timeout);
 }
 
 /// The steps that give all replicas the entries that were set on the primary.
@@ -445,7 +578,17 @@ fn switchover_caveats(
     };
     let mut caveats = handover.caveats(restart);
     if restart == CandidateRestart::InExchange {
-        caveats.extend(Volatile::of(situation, from, true).caveat(from));
+        for (member, other) in [(from, handover.present), (to, handover.wanted)] {
+            let mut volatile = Volatile::of(situation, member, true);
+            volatile.lost.retain(|key| {
+                if key.kind == EntryKind::Role {
+                    return other.entries.contains_key(key);
+                }
+                // Other entries of the candidate are named as differences, or for the primary.
+                member == from || matches!(key.kind, EntryKind::Local | EntryKind::Edits)
+            });
+            caveats.extend(volatile.caveat(member));
+        }
         let swapped = handover.wanted.local_differences(handover.present);
         if !swapped.is_empty() {
             caveats.push(format!("EXCHANGED with the volumes: {}", all(&swapped)));
@@ -454,32 +597,36 @@ fn switchover_caveats(
     caveats
 }
 
-/// A failover gets no further steps: none of them may keep it from restoring writes.
-fn failover_caveats(situation: &Situation<'_>, to: &PodName, is_exchange: bool) -> Vec<String> {
-    let mut caveats = Vec::new();
-    if situation
-        .topology
-        .member(to)
-        .is_some_and(|member| member.configuration.is_some())
-    {
-        caveats.push("settings and access rules are not compared".to_owned());
-    }
-    if is_exchange {
-        caveats.extend(restart_caveats(situation, to, false));
-    }
-    caveats
+fn failover_caveat(situation: &Situation<'_>, to: &PodName) -> Option<String> {
+    let is_queried = situation.topology.member(to)?.configuration.is_some();
+    is_queried.then(|| "settings and access rules are not compared".to_owned())
 }
 
-fn restart_caveats(situation: &Situation<'_>, member: &PodName, is_awaited: bool) -> Vec<String> {
-    let mut caveats = Vec::from_iter(Volatile::of(situation, member, is_awaited).caveat(member));
+pub(super) fn restart_caveats(
+    situation: &Situation<'_>,
+    member: &PodName,
+    is_awaited: bool,
+) -> Vec<String> {
+    caveats_of_start(
+        situation,
+        member,
+        &Volatile::of(situation, member, is_awaited),
+    )
+}
+
+fn caveats_of_start(
+    situation: &Situation<'_>,
+    member: &PodName,
+    volatile: &Volatile,
+) -> Vec<String> {
+    let mut caveats = Vec::from_iter(volatile.caveat(member));
     if let Some(configuration) = situation.topology.configuration_of(member) {
         caveats.extend(activation(
             &configuration.keys_with(|entry| entry.is_pending),
         ));
     }
-    let configurator = situation.engine.configurator.as_ref();
     let is_unread = is_unreadable(situation, member) || runs_unqueried(situation, member);
-    if is_unread && configurator.is_some_and(|one| one.memory.is_some()) {
+    if is_unread && memory_keeper(situation).is_some() {
         caveats.push("unsaved settings are unreadable, and not kept".to_owned());
     }
     caveats
@@ -507,13 +654,14 @@ fn is_unreadable(situation: &Situation<'_>, pod: &PodName) -> bool {
     member.is_some_and(|member| matches!(member.configuration, Some(Known::Unknown(_))))
 }
 
-/// Sessions copy settings when they begin, so the primary gets them before it accepts writes.
-fn insert_after_start(plan: &mut Plan, primary: &PodName, step: Step) {
+/// Sessions copy settings when they begin, so the primary gets them before its pod is ready.
+fn insert_after_start(plan: &mut Plan, primary: &PodName, mut restore: Step) {
     let starts =
         |step: &Step| matches!(&step.effect, Effect::Release { member, .. } if member == primary);
     for phase in plan.phases.iter_mut().rev() {
         if let Some(index) = phase.steps.iter().rposition(starts) {
-            phase.steps.insert(index + 1, step);
+            defer_readiness(primary, &mut phase.steps[index], &mut restore);
+            phase.steps.insert(index + 1, restore);
             return;
         }
     }
@@ -528,7 +676,7 @@ fn enclose(mut plan: Plan, preparation: Phase, last_steps: Vec<Step>, checks: Ve
         let description = "compare the configuration again".to_owned();
         let mut compare = Step::idempotent(
             Effect::Wait { description },
-            no_undo("it changes nothing"),
+            Undo::not_needed("it changes nothing"),
             TIMEOUT,
         );
         compare.ensures = checks;
@@ -541,15 +689,16 @@ fn enclose(mut plan: Plan, preparation: Phase, last_steps: Vec<Step>, checks: Ve
     plan.with_phases(phases)
 }
 
-/// Whether a plan copies the volumes of a member, and then applies the configuration saved on them.
-pub(super) fn restores_on_copy(plan: &Plan, member: &str) -> bool {
-    plan.stage(Stage::Swap).is_some()
-        && plan.steps().flat_map(|step| &step.ensures).any(|check| {
-            let Check::Member(pod, MemberIs::ConfiguredWith(_)) = check else {
-                return false;
-            };
-            pod.as_str() == member
-        })
+/// Whether a plan copies the volumes of a member, and then runs a command in its new pod.
+pub(super) fn continues_on_copy(plan: &Plan, member: &str) -> bool {
+    let Some((swap, relocation)) = plan.stage(Stage::Swap) else {
+        return false;
+    };
+    let runs_in_member =
+        |step: &Step| matches!(&step.effect, Effect::Poll { pod, .. } if pod.name == member);
+    !relocation.empty
+        && relocation.member.as_str() == member
+        && plan.steps().skip(swap).any(runs_in_member)
 }
 
 fn is_like(member: &PodName, other: &PodName, except: &Keys) -> Check {
@@ -617,10 +766,4 @@ fn all(keys: &Keys) -> String {
 
 fn words(keys: &Keys) -> Vec<String> {
     keys.iter().map(EntryKey::word).collect()
-}
-
-fn no_undo(why: &str) -> Undo {
-    Undo::NotNeeded {
-        why: why.to_owned(),
-    }
 }

@@ -41,6 +41,9 @@ impl Awaited {
         {
             return vec![Self::Stopped(rebinding.member.to_string())];
         }
+        if let Effect::Adopt(adoption) = effect {
+            return vec![Self::Stopped(adoption.member.to_string())];
+        }
         if let Effect::RunHelperPod(helper) = effect {
             return vec![Self::Running(helper.name.clone())];
         }
@@ -55,7 +58,8 @@ impl Awaited {
     }
 
     fn by_stage(stage: Stage, relocation: &Relocation) -> Vec<Self> {
-        if stage == Stage::AwaitMember {
+        // The swap ends when the member is scheduled with its new volumes.
+        if matches!(stage, Stage::Swap | Stage::AwaitMember) {
             return vec![Self::Running(relocation.member.to_string())];
         }
         if !matches!(stage, Stage::Prepare | Stage::Copy | Stage::Finish) {
@@ -92,6 +96,9 @@ impl Awaited {
             Check::Member(
                 member,
                 MemberIs::Ready
+                | MemberIs::NotCrashed
+                | MemberIs::Started
+                | MemberIs::Responding
                 | MemberIs::InSync
                 | MemberIs::Rejoined
                 | MemberIs::Committing

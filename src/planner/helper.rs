@@ -47,7 +47,7 @@ pub(super) fn steps(
     let delete = delete_step(member);
     let undo = match volumes {
         HelperVolumes::Fenced(_) => Undo::Impossible { why: why.into() },
-        HelperVolumes::Replacements | HelperVolumes::First => Undo::by(
+        HelperVolumes::Replacements | HelperVolumes::Whole(_) | HelperVolumes::First => Undo::by(
             delete.effect.clone(),
             delete.applied_when.clone(),
             delete.ensures.clone(),

@@ -8,7 +8,9 @@
 //!             promote      the candidates and the plan of a promotion
 //!             recover      the plans for a cluster without a majority
 //!             migrate      the plan of a migration
+//!             adopt        the plans that read an existing volume, and give it to a member
 //!             restart      the order and the plans of a rolling restart
+//!             debug        the plan for a shell on the volumes of a member, and its undo
 //!             drain        what each member on a node needs, and the plans for that
 //!             resize       the plans for larger volumes, another template, and CPU and memory
 //!             checks       whether a check holds
@@ -18,11 +20,14 @@
 //! ```
 
 mod access;
+pub mod adopt;
 mod checks;
 mod commits;
 mod configuration;
 mod consumers;
 mod dead_node;
+mod crash_loop;
+pub mod debug;
 pub mod drain;
 mod gitops;
 mod helper;

@@ -121,6 +121,9 @@ fn validate_effect(plan: &Plan, effect: &Effect) -> Result<(), String> {
                     .iter()
                     .all(|claim| may_be_of_member(plan, &claim.name, &rebinding.member))
         }
+        Effect::Adopt(adoption) => {
+            may_be_of_member(plan, adoption.claim.as_str(), &adoption.member)
+        }
         Effect::Relocate { relocation, .. } => is_valid_relocation(plan, relocation),
         Effect::RunHelperPod(helper) => {
             helper.name == helper_pod_name(&helper.member)
@@ -137,6 +140,10 @@ fn validate_effect(plan: &Plan, effect: &Effect) -> Result<(), String> {
         Effect::PipeToNewPod {
             from, operation, ..
         } => engines::is_pipe(&from.operation, operation),
+        Effect::Debug { target, .. } => target
+            .claims
+            .iter()
+            .all(|claim| may_be_of_member(plan, &claim.name, &target.member)),
         Effect::DeleteHelperPod { helper, member } => *helper == helper_pod_name(member),
         Effect::Resize(_)
         | Effect::SnapshotClaims { .. }
@@ -211,6 +218,7 @@ pub fn scope_reads(touches: &[Touch<'_>]) -> RequiredReads {
             | Touch::NewVolume(_)
             | Touch::Node(..)
             | Touch::SnapshotSource(_)
+            | Touch::Root
             | Touch::Image(_)
             | Touch::Selector(_)
             | Touch::MembersOn(_) => {}
@@ -289,7 +297,7 @@ impl Scope<'_> {
             // A new volume belongs to a PVC that is listed too.
             Touch::Selector(_) | Touch::NewVolume(_) | Touch::Node(..) | Touch::Image(_) => true,
             Touch::Endpoint { list, from, to } => self.is_own_endpoint(list, from, to),
-            Touch::MembersOn(_) => false,
+            Touch::Root | Touch::MembersOn(_) => false,
         };
         if is_related {
             Vec::new()

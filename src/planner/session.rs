@@ -74,11 +74,9 @@ pub struct Session {
 /// client is known.
 pub fn open(situation: &Situation<'_>, member: &PodName, words: &[String]) -> Option<Session> {
     let container = situation.container_of(member);
-    let borrowed: Vec<&str> = words.iter().map(String::as_str).collect();
-    let logged_in =
-        (situation.engine.console)(situation.set_of(member.as_str()), &container, &borrowed);
+    let set = situation.set_of(member.as_str());
     let is_program = words.first().is_some_and(|word| !word.starts_with('-'));
-    let argv = match logged_in {
+    let argv = match situation.engine.exec_command(set, &container, words) {
         Some(argv) => argv,
         None if is_program => words.to_vec(),
         None => return None,

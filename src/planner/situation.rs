@@ -8,9 +8,9 @@ use crate::analyze::{Analysis, Criteria, is_kubelet_silent};
 use crate::engine::{Engine, ProbeAnswers, Recovery, RemovalRequest};
 use crate::engines;
 use crate::model::{
-    Accepted, Change, Claim, ClaimName, Command, ContainerName, Finding, Known, Namespace, Node,
-    NodeName, Objection, ObjectionKind, Pod, PodName, ProbeOutput, RETAINED_LABEL, Resource, Role,
-    Snapshot, Topology, Uid, Volume, Workload, retained_for,
+    Accepted, Change, Claim, ClaimName, Command, ContainerName, ContainerSpec, Finding, Known,
+    Namespace, Node, NodeName, Objection, ObjectionKind, Pod, PodName, ProbeOutput, RETAINED_LABEL,
+    Resource, Role, Snapshot, Topology, Uid, Volume, Workload, retained_for,
 };
 use crate::phrase::{CommandLine, Text, kubectl};
 use crate::plan::{
@@ -379,6 +379,13 @@ impl<'a> Situation<'a> {
             .unwrap_or_default()
     }
 
+    /// The container of a member's server in its pod template.
+    pub(super) fn server_template(&self, member: &PodName) -> Option<&'a ContainerSpec> {
+        let name = self.container_of(member);
+        let containers = &self.set_of(member.as_str()).template.containers;
+        containers.iter().find(|container| container.name == name)
+    }
+
     /// The node of a member.
     pub fn node_of(&self, member: &PodName) -> Option<&'a NodeName> {
         self.pod(member)?.node.as_ref()
@@ -403,7 +410,7 @@ impl<'a> Situation<'a> {
         let found = self.pod(&PodName(planned.name.clone())).filter(|pod| {
             pod.meta.uid == planned.uid
                 || self.has_planned_claims(plan, pod)
-                || super::configuration::restores_on_copy(plan, &planned.name)
+                || super::configuration::continues_on_copy(plan, &planned.name)
         });
         let gap = [Resource::Pods, Resource::Claims]
             .into_iter()

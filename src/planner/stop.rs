@@ -86,7 +86,8 @@ fn check_total_loss(situation: &Situation<'_>, member: &PodName) -> Option<Objec
     let has_host_path = volumes
         .iter()
         .any(|volume| volume.kind == EphemeralKind::HostPath);
-    if has_host_path || !situation.is_sole_primary(member) {
+    let is_independent = situation.topology.has_independent_servers();
+    if has_host_path || !(is_independent || situation.is_sole_primary(member)) {
         return None;
     }
 
@@ -95,6 +96,8 @@ fn check_total_loss(situation: &Situation<'_>, member: &PodName) -> Option<Objec
         && situation.topology.has_manual_roles();
     let reason = if situation.is_alone() {
         format!("{member} is the only member, and starts empty")
+    } else if is_independent {
+        format!("{member} is an independent server, and starts empty")
     } else if replicas_follow {
         format!("{member} starts as an empty primary, and its replicas then delete their data")
     } else {
@@ -112,6 +115,8 @@ fn unavoidable(situation: &Situation<'_>, row: &Row) -> Vec<Rule> {
         if situation.engine.is_generic() {
             rules.push(Rule::RoleUnconfirmed);
         }
+    } else if situation.topology.has_independent_servers() {
+        rules.extend([Rule::NotReplicated, Rule::LastCopy]);
     } else if situation.is_sole_primary(&row.pod)
         && why_primary_stays(situation, &row.pod, &Overrides::default()).is_some()
     {
@@ -136,6 +141,12 @@ pub fn outage_note(situation: &Situation<'_>, member: &PodName) -> Option<String
         return Some(format!(
             "{member} is the only member: the database is DOWN until its new pod is ready"
         ));
+    }
+    if situation.topology.has_independent_servers() {
+        return Some(
+            "the servers are independent: each one that stops is DOWN until its new pod is ready"
+                .to_owned(),
+        );
     }
     if !situation.is_sole_primary(member) {
         return None;
@@ -168,9 +179,11 @@ pub(super) fn concerns_new_pod(rule: Rule) -> bool {
 #[expect(clippy::wildcard_enum_match_arm, reason = "most rules need no hint")]
 fn for_refusal(row: &Row, objection: Objection) -> Objection {
     let limit = match objection.rule {
-        Rule::Backup | Rule::TwoPrimaries | Rule::LowerOrdinals | Rule::FormerPrimary => {
-            objection.rule.text()
-        }
+        Rule::Backup
+        | Rule::NotReplicated
+        | Rule::TwoPrimaries
+        | Rule::LowerOrdinals
+        | Rule::FormerPrimary => objection.rule.text(),
         rule if concerns_new_pod(rule) => Rule::RoleReset.text(),
         _ => NEEDS_OTHERS,
     };
@@ -228,11 +241,16 @@ fn check_persistence(situation: &Situation<'_>, member: &PodName) -> Option<Obje
         .topology
         .member(member)
         .and_then(|member| member.role.value());
+    // A replica that cannot save gets its data from the primary again.
+    let is_unsaved = |code: Code| {
+        code == Code::PersistenceOff
+            || (code == Code::PersistenceFails && role != Some(&Role::Replica))
+    };
     let finding = situation
         .database
         .findings
         .iter()
-        .find(|finding| finding.code == Code::PersistenceOff && finding.subject.is_pod(member));
+        .find(|finding| is_unsaved(finding.code) && finding.subject.is_pod(member));
     let objection = match finding {
         Some(finding) => Rule::EmptyPrimary
             .permanent(finding.message())

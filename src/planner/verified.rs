@@ -22,9 +22,18 @@ pub fn require_verified_engine(mut plan: Plan, unverified: bool) -> Result<Plan,
         | Goal::Exchange { .. }
         | Goal::StepDown { .. }
         | Goal::LeadShards { .. }
+        | Goal::Inspect { .. }
+        | Goal::Adopt { .. }
         | Goal::Migrate { .. }
         | Goal::Evict { .. }
         | Goal::Restart { .. } => !engine.is_verified,
+        // Most of these plans use only Kubernetes.
+        Goal::Debug { .. } => {
+            !engine.is_verified
+                && plan
+                    .steps()
+                    .any(|step| !step.effect.operations().is_empty())
+        }
         Goal::ScaleUp { .. }
             if plan
                 .steps()

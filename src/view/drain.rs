@@ -11,7 +11,6 @@ use super::{Screen, phases, refusal};
 use crate::model::{Namespace, NodeName};
 use crate::phrase::{Flags, count, kubectl};
 use crate::plan::{Goal, Plan, Summary};
-use crate::planner::Refusal;
 use crate::planner::drain::{Clients, Departure, Switchover, Way};
 
 /// The databases that have members on a node.
@@ -21,6 +20,9 @@ pub struct Outline {
     pub node: NodeName,
     /// "context prod"; `None` for a file.
     pub cluster: Option<String>,
+    /// The namespace to which a drain is limited.
+    #[serde(skip)]
+    pub namespace: Option<Namespace>,
     pub for_good: bool,
     pub databases: Vec<Database>,
 }
@@ -73,9 +75,13 @@ pub fn members(outline: &Outline, screen: &Screen) -> String {
         count(outline.databases.len(), "database"),
     );
     if outline.databases.is_empty() {
+        let scope = match &outline.namespace {
+            Some(namespace) => format!(" in namespace {namespace}"),
+            None => String::new(),
+        };
         paragraph(
             &mut out,
-            &format!("{node}{cluster} has no member of a StatefulSet"),
+            &format!("{node}{cluster} has no member of a StatefulSet{scope}"),
             HEADLINE,
             screen,
         );
@@ -104,13 +110,7 @@ pub fn members(outline: &Outline, screen: &Screen) -> String {
                 WARNING,
                 screen,
             );
-            out += &refusal::refusal(
-                &Refusal {
-                    operation: String::new(),
-                    objections: objections.clone(),
-                },
-                screen,
-            );
+            out += &refusal::reasons(objections, screen);
         }
     }
     out

@@ -336,6 +336,7 @@ impl AddFlags for drain::Outline {
             databases,
             node: _,
             cluster: _,
+            namespace: _,
             for_good: _,
         } = self;
         databases.add_flags(flags);

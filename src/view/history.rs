@@ -6,7 +6,7 @@ use super::paragraph::Paragraph;
 use super::style::{BAD, DIM, GOOD, PLAIN, WARNING};
 use super::table::{self, Cell, Column};
 use super::{Layout, Screen};
-use crate::plan::{Goal, Run, RunStatus, Unreadable, quote_author};
+use crate::plan::{Check, Goal, MemberIs, Run, RunStatus, Unreadable, quote_author};
 
 /// A run in the journal.
 pub struct Line {
@@ -96,10 +96,13 @@ fn operation(goal: &Goal) -> String {
         | Goal::Exchange { .. }
         | Goal::StepDown { .. }
         | Goal::LeadShards { .. }
+        | Goal::Inspect { .. }
+        | Goal::Adopt { .. }
         | Goal::ReadPositions
         | Goal::Recover { .. }
         | Goal::Migrate { .. }
         | Goal::Restart { .. }
+        | Goal::Debug { .. }
         | Goal::Cordon { .. }
         | Goal::Evict { .. }
         | Goal::Rollout { .. }
@@ -124,6 +127,16 @@ pub(super) fn started_by(run: &Run) -> String {
     }
 }
 
+/// Whether `debug`, or its undo, has ended in the wait for its member.
+fn has_ended_before_start(run: &Run) -> bool {
+    let Some(target) = run.plan.debug_target() else {
+        return false;
+    };
+    let started = Check::Member(target.member.clone(), MemberIs::NotCrashed);
+    let mut remaining = run.plan.steps().skip(run.steps_done());
+    remaining.any(|step| step.ensures.contains(&started))
+}
+
 /// How a run has ended, and the reason if it is unfinished.
 fn outcome(run: &Result<Run, Unreadable>) -> (String, Style, Option<String>) {
     let run = match run {
@@ -131,6 +144,9 @@ fn outcome(run: &Result<Run, Unreadable>) -> (String, Style, Option<String>) {
         Err(error) => return (error.to_string(), BAD, None),
     };
     match run.status() {
+        RunStatus::Finished if has_ended_before_start(run) => {
+            ("done, but did not start".to_owned(), BAD, None)
+        }
         RunStatus::Finished if run.steps_done() < run.plan.step_count() => {
             ("done, except the rejoin".to_owned(), WARNING, None)
         }

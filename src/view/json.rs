@@ -6,6 +6,7 @@ use jiff::Timestamp;
 use serde::Serialize;
 
 use super::text;
+use crate::analyze::facts::outside::DeploymentReport;
 use crate::analyze::report::Report;
 
 /// Version of the output format. Changes when a field is removed or changes its meaning.
@@ -20,6 +21,9 @@ struct StatusList<'a> {
     kind: &'static str,
     taken_at: String,
     items: Vec<Item<'a>>,
+    /// The databases in Deployments; only in a list without a selector.
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    deployments: &'a [DeploymentReport],
 }
 
 /// One StatefulSet.
@@ -35,7 +39,11 @@ struct Item<'a> {
 }
 
 impl<'a> StatusList<'a> {
-    fn new(reports: &'a [Report], taken_at: Timestamp) -> Self {
+    fn new(
+        reports: &'a [Report],
+        deployments: &'a [DeploymentReport],
+        taken_at: Timestamp,
+    ) -> Self {
         let of_database = |sets: &'a [Report]| {
             let problem = Report::of_database(sets).doubt();
             sets.iter().map(move |report| Item {
@@ -51,6 +59,7 @@ impl<'a> StatusList<'a> {
             kind: "StatusList",
             taken_at,
             items,
+            deployments,
         }
     }
 }
@@ -67,8 +76,12 @@ pub enum Error {
 }
 
 /// Writes the reports as one JSON document.
-pub fn json(reports: &[Report], taken_at: Timestamp) -> Result<String, Error> {
-    document(&StatusList::new(reports, taken_at))
+pub fn json(
+    reports: &[Report],
+    deployments: &[DeploymentReport],
+    taken_at: Timestamp,
+) -> Result<String, Error> {
+    document(&StatusList::new(reports, deployments, taken_at))
 }
 
 /// Writes a value as one JSON document that is safe for terminals.
@@ -98,8 +111,12 @@ fn needs_escape(letter: char) -> bool {
 }
 
 /// Writes the reports as one YAML document with the same fields.
-pub fn yaml(reports: &[Report], taken_at: Timestamp) -> Result<String, Error> {
-    yaml_document(&StatusList::new(reports, taken_at))
+pub fn yaml(
+    reports: &[Report],
+    deployments: &[DeploymentReport],
+    taken_at: Timestamp,
+) -> Result<String, Error> {
+    yaml_document(&StatusList::new(reports, deployments, taken_at))
 }
 
 /// Writes a value as one YAML document that is safe for terminals.

@@ -95,6 +95,15 @@ fn title(plan: &Plan, part: Part) -> Option<String> {
         });
     }
     Some(match (&plan.goal, part) {
+        (Goal::Adopt { pod }, Part::Before)
+            if !plan.left_down.is_empty()
+                && plan.steps().all(|step| step.effect.operations().is_empty()) =>
+        {
+            format!("take the volume, fence and stop the replicas, and hold {pod}")
+        }
+        (Goal::Adopt { pod }, Part::During) if plan.adoption_stages().count() > 1 => {
+            format!("stop {pod}, and start it on the adopted volume")
+        }
         (
             Goal::Promote {
                 from: Some(from),
@@ -193,9 +202,20 @@ fn title(plan: &Plan, part: Part) -> Option<String> {
     })
 }
 
+/// The summary of a plan, with the label of each line.
+pub(super) fn summary_lines(plan: &Plan) -> Vec<(&'static str, String)> {
+    let mut lines = Vec::new();
+    if let Some(comparison) = &plan.summary.comparison {
+        lines.push(("gets", comparison.adopted.clone()));
+        lines.push(("replaces", comparison.replaced.clone()));
+    }
+    lines.extend(plan.consequences().labelled());
+    lines
+}
+
 /// Writes what the user accepts with the answer.
 pub(super) fn write_consequences(out: &mut String, plan: &Plan, screen: &Screen) {
-    let mut lines = plan.consequences().labelled();
+    let mut lines = summary_lines(plan);
     // In an exchange, that step has no line of its own.
     let mut named = plan.steps().zip(1_usize..).map(|(step, number)| {
         let is_hidden = matches!(plan.goal, Goal::Exchange { .. });

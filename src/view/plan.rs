@@ -76,8 +76,16 @@ pub fn plan(plan: &Plan, detail: Detail, screen: &Screen) -> String {
             screen,
         );
     }
-    let summary = plan.full_summary();
-    if !summary.is_empty() && plan.confirmations.is_empty() {
+    // A confirmation takes the place of the summary, but does not have its caveats.
+    let summary = if plan.confirmations.is_empty() {
+        plan.full_summary()
+    } else {
+        plan.caveats.join("; ")
+    };
+    if plan.summary.comparison.is_some() {
+        phases::write_labelled(&mut out, phases::summary_lines(plan), screen);
+        out.push('\n');
+    } else if !summary.is_empty() {
         Paragraph {
             prefix: "  ",
             prefix_style: PLAIN,
@@ -383,10 +391,13 @@ pub(super) fn headline(plan: &Plan) -> String {
         } => format!("migrate {pod} and its volumes off {from}"),
         Goal::ReadPositions => "find the member with the newest data".to_owned(),
         Goal::Recover { from } => format!("start the cluster again from the data of {from}"),
-        Goal::Cleanup => "clean up after migrations and rebuilds".to_owned(),
+        Goal::Cleanup => "clean up after earlier runs".to_owned(),
         Goal::StepDown { .. }
         | Goal::LeadShards { .. }
+        | Goal::Inspect { .. }
+        | Goal::Adopt { .. }
         | Goal::Restart { .. }
+        | Goal::Debug { .. }
         | Goal::Cordon { .. }
         | Goal::Evict { .. }
         | Goal::Resize(_)
@@ -428,6 +439,7 @@ fn line(out: &mut String, text: &str, screen: &Screen) {
 pub(super) fn describe(step: &Step) -> String {
     match step.when {
         When::Always => step.effect.to_string(),
+        When::IfPossible => format!("{}, if possible", step.effect),
         When::UnlessApplied => format!("{}, unless already done", step.effect),
     }
 }

@@ -8,6 +8,7 @@ use itertools::Itertools;
 use jiff::Timestamp;
 
 use super::text;
+use crate::analyze::facts::outside::DeploymentReport;
 use crate::analyze::facts::{Row, Safe};
 use crate::analyze::report::Report;
 
@@ -24,6 +25,10 @@ const READY: Gauge = ("members_ready", "Members whose pod is ready.");
 const FINDING: Gauge = (
     "finding",
     "A finding that is not the consequence of another one.",
+);
+const DEPLOYMENT: Gauge = (
+    "deployment_at_risk",
+    "Whether a Deployment may run two database servers on one PVC.",
 );
 const ROLE: Gauge = ("member_role", "The role that a member reports.");
 const SAFE: Gauge = (
@@ -102,11 +107,22 @@ impl Samples {
 }
 
 /// Writes the gauges of each database.
-pub fn metrics(reports: &[Report], taken_at: Timestamp) -> String {
+pub fn metrics(
+    reports: &[Report],
+    deployments: &[DeploymentReport],
+    taken_at: Timestamp,
+) -> String {
     let mut samples = Samples::default();
     samples.add(TIME, &[], Some(taken_at.as_second()));
     for sets in Report::by_database(reports) {
         samples.add_database(&Report::of_database(sets));
+    }
+    for deployment in deployments {
+        let labels = [
+            ("namespace", deployment.namespace.as_str()),
+            ("name", deployment.name.as_str()),
+        ];
+        samples.add(DEPLOYMENT, &labels, Some(u8::from(deployment.at_risk)));
     }
     let mut out = String::new();
     for ((name, help), values) in samples.0 {

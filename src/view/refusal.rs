@@ -3,18 +3,18 @@
 use super::Screen;
 use super::paragraph::Paragraph;
 use super::style::{DIM, PLAIN};
-use crate::planner::Refusal;
+use crate::model::Objection;
 
 /// Writes the reasons of a refusal, without the headline.
-pub fn refusal(refusal: &Refusal, screen: &Screen) -> String {
+pub fn reasons(objections: &[Objection], screen: &Screen) -> String {
     let mut out = String::new();
-    for objection in &refusal.objections {
+    for objection in objections {
         let allow = objection
-            .offered_override(&refusal.objections)
+            .offered_override(objections)
             .map(|word| format!("override with --allow {word}"));
         let reason = objection.full_reason().render(&screen.flags);
         let fix = objection
-            .offered_fix(&refusal.objections)
+            .offered_fix(objections)
             .map(|hint| hint.render(&screen.flags));
         let lines = [
             ("  reason    ", Some(&reason)),

@@ -225,11 +225,14 @@ pub fn result(run: &Run, write_pause: Option<std::time::Duration>) -> String {
         Goal::Promote { .. }
         | Goal::StepDown { .. }
         | Goal::LeadShards { .. }
+        | Goal::Inspect { .. }
+        | Goal::Adopt { .. }
         | Goal::ReadPositions
         | Goal::Recover { .. }
         | Goal::Rollout { .. }
         | Goal::Resize(_)
         | Goal::Snapshot
+        | Goal::Debug { .. }
         | Goal::ScaleDown { .. }
         | Goal::ScaleUp { .. }
         | Goal::Cleanup

@@ -10,6 +10,7 @@ mod json;
 mod meta;
 mod network_policy;
 mod pod;
+mod redis_arguments;
 mod related_objects;
 mod scalar;
 mod scheduling;
@@ -35,7 +36,7 @@ pub(crate) use scalar::parse_bytes;
 pub(crate) use scrub::scrub;
 pub(crate) use storage::{Claim, StorageClass, Volume};
 pub(crate) use unreachable::{NodeLease, StrandedPod};
-pub(crate) use workload::StatefulSet;
+pub(crate) use workload::{Deployment, StatefulSet};
 
 /// An object that can be decoded and added to a snapshot.
 pub(crate) trait Object: Message + Default + Serialize + for<'de> Deserialize<'de> {
@@ -254,6 +255,7 @@ pub(crate) fn read_any(object: Value, snapshot: &mut Snapshot) -> Option<Result<
     let group = api_version.split_once('/').map_or("", |(group, _)| group);
     Some(match (group, text("kind").as_str()) {
         ("apps", "StatefulSet") => read_json::<StatefulSet>(object, snapshot),
+        ("apps", "Deployment") => read_json::<Deployment>(object, snapshot),
         ("", "Pod") => read_json::<Pod>(object, snapshot),
         ("", "PersistentVolumeClaim") => read_json::<Claim>(object, snapshot),
         ("", "PersistentVolume") => read_json::<Volume>(object, snapshot),

@@ -35,6 +35,8 @@ pub(super) struct PodSpec {
     node_selector: BTreeMap<String, String>,
     #[prost(string, tag = "10")]
     node_name: String,
+    #[prost(message, optional, tag = "14")]
+    security_context: Option<PodSecurityContext>,
     #[prost(message, optional, tag = "18")]
     affinity: Option<Affinity>,
     #[prost(message, repeated, tag = "20")]
@@ -90,8 +92,39 @@ struct Container {
     resources: Option<Resources>,
     #[prost(message, repeated, tag = "9")]
     volume_mounts: Vec<Mount>,
+    #[prost(message, optional, tag = "10")]
+    liveness_probe: Option<ProbeTiming>,
     #[prost(message, optional, tag = "11")]
     readiness_probe: Option<Probe>,
+    #[prost(message, optional, tag = "15")]
+    security_context: Option<SecurityContext>,
+    #[prost(message, optional, tag = "22")]
+    startup_probe: Option<ProbeTiming>,
+}
+
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
+#[serde(default, rename_all = "camelCase")]
+struct ProbeTiming {
+    #[prost(int32, tag = "2")]
+    initial_delay_seconds: i32,
+    #[prost(int32, tag = "6")]
+    failure_threshold: i32,
+}
+
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
+#[serde(default, rename_all = "camelCase")]
+struct PodSecurityContext {
+    #[prost(int64, optional, tag = "2")]
+    run_as_user: Option<i64>,
+    #[prost(int64, optional, tag = "5")]
+    fs_group: Option<i64>,
+}
+
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
+#[serde(default, rename_all = "camelCase")]
+struct SecurityContext {
+    #[prost(int64, optional, tag = "4")]
+    run_as_user: Option<i64>,
 }
 
 #[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
@@ -130,6 +163,8 @@ struct ExecAction {
 struct InitContainer {
     #[prost(string, tag = "1")]
     name: String,
+    #[prost(string, tag = "2")]
+    image: String,
     #[prost(message, repeated, tag = "9")]
     volume_mounts: Vec<Mount>,
     #[prost(string, tag = "24")]
@@ -139,6 +174,8 @@ struct InitContainer {
 #[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Port {
+    #[prost(string, tag = "1")]
+    name: String,
     #[prost(int32, tag = "3")]
     container_port: i32,
 }
@@ -247,6 +284,8 @@ struct Terminated {
     reason: String,
     #[prost(string, tag = "4")]
     message: String,
+    #[prost(message, optional, tag = "5")]
+    started_at: Option<Time>,
     #[prost(message, optional, tag = "6")]
     finished_at: Option<Time>,
 }
@@ -315,6 +354,7 @@ fn container_state(raw: ContainerStatus, init: bool) -> model::ContainerState {
         exit_code: terminated.exit_code,
         reason: name_or_quote(terminated.reason),
         message: terminated.message.into(),
+        started: terminated.started_at.and_then(Time::timestamp),
         at: terminated.finished_at.and_then(Time::timestamp),
     };
     let now = match raw.state.unwrap_or_default() {
@@ -387,6 +427,9 @@ impl From<Container> for model::ContainerSpec {
         Self {
             is_ready_only_as_primary: probe.contains("role:master") && !probe.contains("slave"),
             data_directory: variable.or_else(option).map(str::to_owned),
+            omits_replication_login: super::redis_arguments::omit_replication_login(
+                &words().collect::<Vec<_>>(),
+            ),
             peer_options: words()
                 .filter_map(|word| word.strip_prefix("--peer-"))
                 .map(str::to_owned)
@@ -414,8 +457,20 @@ impl From<Container> for model::ContainerSpec {
                 .iter()
                 .filter_map(|port| u16::try_from(port.container_port).ok())
                 .collect(),
+            port_names: raw
+                .ports
+                .into_iter()
+                .filter(|port| !port.name.is_empty())
+                .filter_map(|port| Some((port.name, u16::try_from(port.container_port).ok()?)))
+                .collect(),
+            run_as_user: raw.security_context.and_then(|context| context.run_as_user),
             env_names: convert_all(raw.env),
             mounts: convert_all(raw.volume_mounts),
+            max_connections: model::ConnectionsArgument::find(&raw.args),
+            liveness_delay_seconds: raw
+                .liveness_probe
+                .map(|timing| timing.initial_delay_seconds),
+            startup_failure_threshold: raw.startup_probe.map(|timing| timing.failure_threshold),
             readiness_probe: raw.readiness_probe.is_some(),
             uses_image_entrypoint: raw.command.is_empty()
                 && !raw
@@ -442,10 +497,23 @@ impl From<Mount> for (String, String) {
 pub(super) fn template(metadata: Option<ObjectMeta>, spec: Option<PodSpec>) -> model::PodTemplate {
     let meta = metadata.unwrap_or_default().into_annotated();
     let spec = spec.unwrap_or_default();
+    let security = spec.security_context.unwrap_or_default();
     model::PodTemplate {
         labels: meta.labels,
         annotations: meta.annotations,
         containers: convert_all(spec.containers),
+        run_as_user: security.run_as_user,
+        fs_group: security.fs_group,
+        init_images: spec
+            .init_containers
+            .iter()
+            .map(|init| {
+                (
+                    name_or_quote(init.name.clone()).into(),
+                    name_or_quote(init.image.clone()),
+                )
+            })
+            .collect(),
         init_mounts: spec
             .init_containers
             .iter()

@@ -217,6 +217,8 @@ pub(crate) struct Service {
 #[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct ServiceSpec {
+    #[prost(message, repeated, tag = "1")]
+    ports: Vec<ServicePort>,
     #[prost(btree_map = "string, string", tag = "2")]
     selector: BTreeMap<String, String>,
     #[prost(string, tag = "3")]
@@ -227,6 +229,32 @@ struct ServiceSpec {
     kind: String,
     #[prost(bool, tag = "13")]
     publish_not_ready_addresses: bool,
+}
+
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
+#[serde(default, rename_all = "camelCase")]
+struct ServicePort {
+    #[prost(string, tag = "2")]
+    protocol: String,
+    #[prost(int32, tag = "3")]
+    port: i32,
+    #[prost(message, optional, tag = "4")]
+    target_port: Option<IntOrString>,
+}
+
+impl ServicePort {
+    fn to_tcp(&self) -> Option<model::ServicePort> {
+        if !matches!(self.protocol.as_str(), "" | "TCP") {
+            return None;
+        }
+        Some(model::ServicePort {
+            port: u16::try_from(self.port).ok()?,
+            target: match &self.target_port {
+                Some(target) => name_or_quote(target.to_text()),
+                None => self.port.to_string(),
+            },
+        })
+    }
 }
 
 impl Object for Service {
@@ -246,6 +274,7 @@ impl Object for Service {
             cluster_ip: spec.cluster_ip,
             selector: spec.selector,
             publish_not_ready: spec.publish_not_ready_addresses,
+            ports: spec.ports.iter().filter_map(ServicePort::to_tcp).collect(),
         });
     }
 }

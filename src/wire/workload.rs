@@ -1,4 +1,4 @@
-//! StatefulSets.
+//! StatefulSets and Deployments.
 
 use serde::{Deserialize, Serialize};
 
@@ -117,6 +117,58 @@ impl Object for StatefulSet {
 
     fn store(self, snapshot: &mut Snapshot) {
         snapshot.workloads.push(self.into());
+    }
+}
+
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
+#[serde(default)]
+pub(crate) struct Deployment {
+    #[prost(message, optional, tag = "1")]
+    metadata: Option<ObjectMeta>,
+    #[prost(message, optional, tag = "2")]
+    spec: Option<DeploymentSpec>,
+}
+
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
+#[serde(default)]
+struct DeploymentSpec {
+    #[prost(int32, optional, tag = "1")]
+    replicas: Option<i32>,
+    #[prost(message, optional, tag = "3")]
+    template: Option<Template>,
+    #[prost(message, optional, tag = "4")]
+    strategy: Option<DeploymentStrategy>,
+}
+
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
+#[serde(default)]
+struct DeploymentStrategy {
+    #[prost(string, tag = "1")]
+    #[serde(rename = "type")]
+    kind: String,
+}
+
+impl Object for Deployment {
+    type Api = k8s_openapi::api::apps::v1::Deployment;
+    const RESOURCE: Resource = Resource::Deployments;
+
+    fn store(self, snapshot: &mut Snapshot) {
+        let spec = self.spec.unwrap_or_default();
+        let pods = spec.template.unwrap_or_default();
+        let claims = pods.spec.as_ref().map(PodSpec::claims).unwrap_or_default();
+        if claims.is_empty() {
+            return;
+        }
+        snapshot
+            .deployments
+            .get_or_insert_default()
+            .push(model::Deployment {
+                meta: self.metadata.unwrap_or_default().into(),
+                replicas: count(spec.replicas.unwrap_or(DEFAULT_REPLICAS)),
+                is_recreated: spec.strategy.unwrap_or_default().kind == "Recreate",
+                containers: template(None, pods.spec).containers,
+                claims,
+            });
     }
 }
 

@@ -3,6 +3,7 @@
 # A person would say: the image docker.io/bitnami/rabbitmq:3.12.0-debian-11-r0 is not found in the registry (not a matter of credentials or network): point statefulset/broker to a copy of the same version and delete broker-0
 # cause: pod-pending pod/broker-0
 # shows: NotFound
+# shows: rabbitmq=docker.io/bitnamilegacy/rabbitmq:3.12.0-debian-11-r0
 apiVersion: v1
 kind: List
 items:

@@ -1,7 +1,10 @@
 # without fsGroup the volume belongs to root: the master cannot save, and refuses writes and replicas (MISCONF); all pods are ready
 # after spotahome/redis-operator#188; the objects are our own
 # cause: persistence-fails pod/rfr-cache-0
-# shows: fsGroup
+# shows: DO NOT restart
+# shows: redis-cli --rdb -
+# shows: kubectl run rfr-cache-0-chown
+# never: compare runAsUser
 # never: full or read-only
 apiVersion: v1
 kind: List

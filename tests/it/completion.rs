@@ -82,7 +82,7 @@ fn scripts_are_valid_in_their_shells() {
     }
 }
 
-const ALL: [&str; 19] = [
+const ALL: [&str; 21] = [
     "status",
     "report",
     "scale-down",
@@ -92,6 +92,7 @@ const ALL: [&str; 19] = [
     "drain",
     "resize",
     "rebuild",
+    "adopt",
     "cleanup",
     "restart",
     "rollout",
@@ -99,6 +100,7 @@ const ALL: [&str; 19] = [
     "undo",
     "history",
     "exec",
+    "debug",
     "completion",
     "options",
     ":4",

@@ -12,9 +12,9 @@ fn json_and_yaml_are_equivalent() {
     for report in reports::all() {
         let reports = [report];
         let from_json: serde_json::Value =
-            serde_json::from_str(&json::json(&reports, now).unwrap()).unwrap();
+            serde_json::from_str(&json::json(&reports, &[], now).unwrap()).unwrap();
         let from_yaml: serde_json::Value =
-            serde_saphyr::from_str(&json::yaml(&reports, now).unwrap()).unwrap();
+            serde_saphyr::from_str(&json::yaml(&reports, &[], now).unwrap()).unwrap();
         assert_eq!(from_json, from_yaml);
         assert_eq!(from_json["takenAt"], "2026-05-12T03:00:00Z");
         assert_eq!(
@@ -27,7 +27,7 @@ fn json_and_yaml_are_equivalent() {
 #[test]
 fn json_keeps_control_characters_escaped() {
     let now = Timestamp::UNIX_EPOCH;
-    let text = json::json(&[reports::hostile()], now).unwrap();
+    let text = json::json(&[reports::hostile()], &[], now).unwrap();
     assert!(text.chars().all(|c| c == '\n' || c >= ' '));
     let read: serde_json::Value = serde_json::from_str(&text).unwrap();
     assert_eq!(
@@ -42,7 +42,7 @@ fn a_statefulset_as_yaml() {
         rows: Vec::new(),
         ..reports::healthy()
     };
-    insta::assert_snapshot!(json::yaml(&[report], Timestamp::UNIX_EPOCH).unwrap(), @r#"
+    insta::assert_snapshot!(json::yaml(&[report], &[], Timestamp::UNIX_EPOCH).unwrap(), @r#"
     apiVersion: kubectl-stateful.io/v1
     items:
     - findings: []
@@ -107,7 +107,7 @@ fn a_statefulset_as_yaml() {
 
 #[test]
 fn a_row_as_yaml() {
-    let yaml = json::yaml(&[reports::healthy()], Timestamp::UNIX_EPOCH).unwrap();
+    let yaml = json::yaml(&[reports::healthy()], &[], Timestamp::UNIX_EPOCH).unwrap();
     let row = &yaml[yaml.rfind("claims:").unwrap()..];
     insta::assert_snapshot!(row, @r#"
     claims:

@@ -243,7 +243,11 @@ fn operators_without_statefulsets_are_reported_with_their_command() {
             .collect()
     };
     assert_eq!(hints(None), [pg, events]);
-    let message = not_found_message(&"pg".into(), &Scope::One("shop".into()), &[], &pods);
+    let snapshot = Snapshot {
+        pods: pods.to_vec(),
+        ..Snapshot::default()
+    };
+    let message = not_found_message(&"pg".into(), &Scope::One("shop".into()), &[], &snapshot);
     assert_eq!(
         message.without_flags(),
         format!("statefulset/pg not found in namespace shop; {pg}")

@@ -272,7 +272,7 @@ fn a_ring_during_a_decommission() {
     WARNING  pod/ca-2 has an unknown role: no response within 5s
              - find the reason in the log of the database
                kubectl logs ca-2 -c main -n shop --tail 50
-             - if it is only slow, pass `--probe-timeout 30s`
+             - if it is only slow, use a longer `--probe-timeout`
 
     WARNING  keyspace k1 of statefulset/ca has replication factor 1
              rows are unavailable while their node is down, and lost if its volume
@@ -386,7 +386,7 @@ fn a_cluster_with_relocating_shards() {
     WARNING  pod/os-2 has an unknown role: no response within 5s
              - find the reason in the log of the database
                kubectl logs os-2 -c main -n shop --tail 50
-             - if it is only slow, pass `--probe-timeout 30s`
+             - if it is only slow, use a longer `--probe-timeout`
     ");
 }
 
@@ -426,7 +426,7 @@ fn a_cluster_with_a_node_down() {
     WARNING  pod/os-3 has an unknown role: no response within 5s
              - find the reason in the log of the database
                kubectl logs os-3 -c main -n shop --tail 50
-             - if it is only slow, pass `--probe-timeout 30s`
+             - if it is only slow, use a longer `--probe-timeout`
     ");
 }
 
@@ -460,7 +460,7 @@ fn a_cluster_without_a_quorum() {
     WARNING   pods os-2 and os-3 have an unknown role: no response within 5s
               - find the reason in the log of the database
                 kubectl logs os-2 -c main -n shop --tail 50
-              - if it is only slow, pass `--probe-timeout 30s`
+              - if it is only slow, use a longer `--probe-timeout`
     ");
 }
 

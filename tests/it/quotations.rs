@@ -53,11 +53,11 @@ fn status(file: &Value) -> Status {
         colour: false,
         ..Screen::PLAIN
     };
-    let json = view::json::json(&reports, now).unwrap();
+    let json = view::json::json(&reports, &[], now).unwrap();
     let outputs = [
         contents.problems.join("\n"),
         view::status::render(&reports, wide, &screen),
-        view::prometheus::metrics(&reports, now),
+        view::prometheus::metrics(&reports, &[], now),
         json.clone(),
     ];
     Status {

@@ -5,6 +5,10 @@
 
 use std::time::Duration;
 
+use crate::crashes::{End, annotate_step, run_plan, run_process, stored_run};
+use crate::support::sample::sample;
+use crate::support::simulation::Routing::{self, Endpoint, Label, Selector};
+use crate::support::simulation::{Act, FakeCluster, Fault, World};
 use kubectl_stateful::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES};
 use kubectl_stateful::engine::AcceptedLoss;
 use kubectl_stateful::engine::SwitchoverPath::{self, Fast, Safe};
@@ -16,11 +20,6 @@ use kubectl_stateful::plan::{
 };
 use kubectl_stateful::planner::{self, Migrate, Promote, ScaleDown, Situation};
 use strum::VariantNames as _;
-
-use crate::crashes::{End, annotate_step, run_plan, run_process, stored_run};
-use crate::support::sample::sample;
-use crate::support::simulation::Routing::{self, Endpoint, Label, Selector};
-use crate::support::simulation::{Act, FakeCluster, Fault, World};
 
 /// The acts between a crash and the continuation. Without any, the run continues before controllers
 /// have reacted.
@@ -423,12 +422,15 @@ async fn sweep(
 }
 
 /// The effects that need no scenario.
-const NOT_SIMULATED: [&str; 6] = [
+const NOT_SIMULATED: [&str; 8] = [
     // The simulation has no revisions and no CSI drivers: `tests/scenes` has these.
     "HoldRollout",
     "SetTemplate",
     "Resize",
     "SnapshotClaims",
+    // `tests/scenes/debug.rs` has a fault at each write.
+    "Debug",
+    "Adopt",
     // Its servers keep no data on volumes: `tests/live/exchange.rs` kills the exchange at each
     // step.
     "Rebind",

@@ -220,8 +220,9 @@ fn mysql_8_0_by_position() {
 fn mysql_5_7_by_position() {
     load_image("mysql-conda:5.7");
     let db = switch_over_and_restart(MYSQL, &mysql("5.7"));
-    db.namespace
-        .refuses(&["rebuild", "my-2"], &["8.0.17", "--allow split-brain"]);
+    db.run("rebuild SET-2");
+    db.run("cleanup SET");
+    db.assert_healthy("a rebuild without CLONE");
 }
 
 #[test]

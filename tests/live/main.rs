@@ -12,12 +12,15 @@
 
 mod support;
 
+mod adopt;
 mod citus;
 mod company;
 mod current;
 mod databases;
+mod debug;
 mod drain;
 mod draining;
+mod early_configuration;
 mod etcd;
 mod exchange;
 mod failover;
@@ -70,6 +73,9 @@ mod rollout;
 mod scale_down;
 mod sequences;
 mod storage;
+mod troubles;
+mod troubles_clients;
+mod troubles_data;
 mod vault;
 mod yugabytedb;
 mod zookeeper;

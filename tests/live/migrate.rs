@@ -329,7 +329,9 @@ fn the_node_of_the_primary_is_emptied(namespace: &Namespace) {
             .contains(&format!("kubectl uncordon {}", emptied.name)),
         "{output:?}"
     );
-    assert_eq!(output.code, 0, "{output:?}");
+    // Other tests may have volumes on the node.
+    let has_others = output.combined().contains("of other namespaces");
+    assert!(output.code == 0 || has_others, "{output:?}");
     let leads = |report: &Value| {
         let mut found = rows(report)
             .iter()

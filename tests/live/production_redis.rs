@@ -97,6 +97,24 @@ fn a_rewritten_file_outside_the_pvc_loses_no_key() {
     assert_eq!(send("GET key"), "kept");
 }
 
+#[test]
+fn appendonly_from_an_edited_start_script_loses_no_key() {
+    let namespace = Namespace::new("redis-appendonly");
+    let changes = [TWO_MEMBERS, ("'appendonly yes'", "'appendonly no'")];
+    let manifest = edited(&workload("redis"), &changes);
+    namespace.start(&manifest, "redis", 2);
+    let send = |words: &str| {
+        let line = format!("--no-auth-warning -a $REDIS_PASSWORD {words}");
+        cli(&namespace, "redis-0", &line)
+    };
+    send("SET key kept");
+    let argument = ("--requirepass", "--appendonly yes --requirepass");
+    namespace.start(&edited(&manifest, &[argument]), "redis", 2);
+    namespace.job("restart redis-0 --allow downtime");
+    assert!(send("CONFIG GET appendonly").ends_with("yes"));
+    assert_eq!(send("GET key"), "kept");
+}
+
 fn cli(namespace: &Namespace, pod: &str, words: &str) -> String {
     let output = namespace
         .exec(pod, &["sh", "-c", &format!("redis-cli -e {words}")])

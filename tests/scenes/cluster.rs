@@ -204,6 +204,8 @@ pub(crate) enum Patch {
     Operations(Vec<Value>),
     /// A strategic merge patch that only removes these finalizers.
     RemoveFinalizers(Vec<Value>),
+    /// The pod spec in a strategic merge patch that only changes containers of a template.
+    Containers(Value),
 }
 
 /// The versions of Kubernetes whose controllers differ.
@@ -244,6 +246,10 @@ pub(crate) struct Cluster {
     pub(crate) replication: Option<Replication>,
     /// The pods whose server has got a command to shut down.
     pub(crate) shutdowns: Vec<String>,
+    /// The output of the probe for what a client finds.
+    pub(crate) clients: &'static str,
+    /// The logins that each of those probes was not to repeat.
+    pub(crate) earlier_logins: Vec<String>,
     /// What each server has written to its log file.
     pub(crate) log_file: &'static str,
     /// The output of the probe for the preconditions of a plan.
@@ -272,6 +278,8 @@ impl Cluster {
             disks: Disks::default(),
             replication: None,
             shutdowns: Vec::new(),
+            clients: "",
+            earlier_logins: Vec::new(),
             log_file: "",
             preconditions: "login works\nend\n",
             helper_log: None,
@@ -392,6 +400,9 @@ impl Cluster {
                 let mut changes = changes.clone();
                 (self.distort_patch)(&mut changes);
                 merge(&mut object, &changes);
+            }
+            Patch::Containers(changes) => {
+                merge_containers(&mut object["spec"]["template"]["spec"], changes);
             }
             Patch::RemoveFinalizers(removed) => {
                 if let Some(finalizers) = object["metadata"]["finalizers"].as_array_mut() {
@@ -553,6 +564,16 @@ fn apply_operation(object: &mut Value, operation: &Value) -> Result<(), ApiError
         Ok(())
     } else {
         Err(ApiError::new(422, "Invalid", message()))
+    }
+}
+
+fn merge_containers(spec: &mut Value, changes: &Value) {
+    for list in ["containers", "initContainers"] {
+        for change in changes[list].as_array().into_iter().flatten() {
+            let mut present = spec[list].as_array_mut().unwrap().iter_mut();
+            let found = present.find(|container| container["name"] == change["name"]);
+            merge(found.unwrap(), change);
+        }
     }
 }
 

@@ -43,6 +43,7 @@ impl Cluster {
         if self.has_scheduler {
             self.bind_volumes();
             self.schedule();
+            self.finish_volume_helpers();
         } else {
             self.reclaim_volumes();
             self.bind_fenced_volumes();

@@ -116,3 +116,19 @@ fn neither_a_restart_nor_a_scale_down_waits_for_a_dead_kubelet() {
         );
     }
 }
+
+#[test]
+fn without_a_terminal_the_hint_has_all_flags_for_a_node_that_is_off() {
+    use crate::tenant_owner::{network_volumes, without_node};
+
+    let scene = without_node(network_volumes(), "node-2");
+    let mut args = vec!["migrate", "q-1", "--allow", "unknown-role"];
+    let refused = scene.run(&args);
+    let (_, hint) = refused.stderr.rsplit_once(", pass ").unwrap();
+    args.extend(hint.lines().next().unwrap().split(' '));
+    // No controller of a scene reacts to the taint, so the run would not end.
+    scene.kill_when(&args, |cluster| {
+        let node = cluster.find("nodes/node-2").unwrap();
+        node["spec"].to_string().contains("out-of-service")
+    });
+}

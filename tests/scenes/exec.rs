@@ -52,6 +52,13 @@ impl Call {
         })
     }
 
+    /// Whether it tests what a client finds.
+    pub(crate) fn tests_clients(&self) -> bool {
+        self.argv
+            .get(2)
+            .is_some_and(|script| script.contains("test_login_once"))
+    }
+
     /// Whether it prints the log file of a server.
     pub(crate) fn reads_log_file(&self) -> bool {
         self.argv

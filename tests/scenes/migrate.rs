@@ -463,6 +463,25 @@ fn member_returns_to_its_old_volume_if_the_target_fails_before_it_has_started() 
     assert_runs_on(&scene, "node-1", &undo.wait().expect_exit(0));
 }
 
+#[test]
+fn a_swap_ends_with_the_name_of_a_dead_target_and_is_undone() {
+    let scene = scene();
+    let set_power = |is_on: bool| {
+        scene.cluster(|cluster| {
+            cluster.set_power("node-4", is_on);
+            cluster.update_conditions("node-4");
+        });
+    };
+    scene.kill_when(&MIGRATE, is_swapped);
+    set_power(false);
+    let stopped = scene.run(&RESUME).expect_exit(5);
+    assert!(stopped.contains("node/node-4 is down"), "{stopped:?}");
+    assert_runs_on(&scene, "node-1", &stopped);
+
+    set_power(true);
+    assert_runs_on(&scene, "node-4", &scene.run(&MIGRATE).expect_exit(0));
+}
+
 /// Row 38.
 #[test]
 fn deleted_pvc_gets_its_volume_again() {

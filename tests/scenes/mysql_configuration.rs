@@ -17,6 +17,10 @@ const PROMOTE: [&str; 4] = ["promote", "db", "--to", "db-1"];
 
 /// The replicas are writable, so only an exchange can promote one.
 fn configured_primary() -> Scene {
+    configured(OF_PRIMARY, OF_REPLICA)
+}
+
+fn configured(of_primary: &'static str, of_replica: &'static str) -> Scene {
     let scene = Scene::new("db", "mysql:9", 3);
     scene.add(
         "services",
@@ -26,7 +30,7 @@ fn configured_primary() -> Scene {
         }),
     );
     crate::routes::add_write_service(&scene, "db-0");
-    scene.exec(|_, call| {
+    scene.exec(move |_, call| {
         let is_primary = call.ordinal() == 0;
         let events = format!(
             "events\nid\tname\tis_enabled\n0123456789ab\tshop.nightly\t{}\nkubectl_stateful\n",
@@ -36,7 +40,7 @@ fn configured_primary() -> Scene {
             .replace("read_only\tON", "read_only\tOFF")
             .replace("\nlogs\n", &format!("\n{events}logs\n"));
         if call.argv[2].contains("== configuration") {
-            let entries = if is_primary { OF_PRIMARY } else { OF_REPLICA };
+            let entries = if is_primary { of_primary } else { of_replica };
             answer += "\n== configuration\n";
             answer += &entries.replace(' ', "\t");
             answer += "== end\n";
@@ -44,6 +48,27 @@ fn configured_primary() -> Scene {
         prints(answer)
     });
     scene
+}
+
+#[test]
+fn an_exchange_names_the_values_that_each_member_loses() {
+    let scene = configured(
+        "variable wait_timeout default now active 28800\n\
+         server remote volume never active 1\n\
+         local auto_increment_increment memory never active 10\n\
+         role rpl_semi_sync_source_enabled memory never active ON\n",
+        "variable wait_timeout memory now active 60\n\
+         local replica_parallel_workers memory never active 2\n",
+    );
+    let plan = scene.plan(&PROMOTE).to_string();
+    for caveat in [
+        "NOT carried over: server remote",
+        "DELETED or RESET on db-1: wait_timeout",
+        "LOST from the memory of db-0: auto_increment_increment",
+        "LOST from the memory of db-1: replica_parallel_workers",
+    ] {
+        assert!(plan.contains(&json!(caveat).to_string()), "{plan}");
+    }
 }
 
 #[test]
@@ -67,6 +92,18 @@ fn an_exchange_keeps_variables_and_events_and_names_the_rest() {
             "{expected}"
         );
     }
+
+    // Clients arrive once the pod is ready, so no earlier step may wait for that.
+    let first_wait = steps
+        .iter()
+        .find(|step| step["ensures"].to_string().contains(r#"["db-0","ready"]"#))
+        .unwrap();
+    assert!(
+        first_wait["effect"]
+            .to_string()
+            .contains("mysql.restore-configuration"),
+        "{first_wait}"
+    );
 
     let shown = scene
         .run(&[&PROMOTE[..], &["--dry-run"]].concat())

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 
 use crate::candidates::renamed_to_db;
-use crate::exec::{fails, prints};
+use crate::exec::{exits, prints};
 use crate::recorded;
 use crate::report::finding;
 use crate::restart::replaced;
@@ -153,7 +153,10 @@ fn members_with_an_old_password_are_restarted_one_by_one() {
     scene.exec(move |cluster, call| {
         let pod = cluster.find(&format!("pods/{}", call.pod));
         if pod.is_none_or(|pod| old_uids.contains(&pod["metadata"]["uid"])) {
-            return fails("ERROR 1045 (28000): Access denied for user 'root'@'localhost'");
+            return exits(
+                76,
+                "ERROR 1045 (28000): Access denied for user 'root'@'localhost'",
+            );
         }
         if call.argv[2].contains("log_in_as_replica") {
             return prints("done");

@@ -15,7 +15,7 @@ use crate::scene::{Scene, steps_of};
 
 const ROLE: &str = "kubectl-stateful-operate-volumes";
 
-fn restrict(scene: &Scene) {
+pub(crate) fn restrict(scene: &Scene) {
     for resource in [
         "nodes",
         "nodes/proxy",

@@ -137,8 +137,16 @@ fn status_and_snapshot_need_exactly_the_documented_roles() {
     let scene = postgres();
     // Events are only read if something is missing.
     scene.cluster(|cluster| cluster.delete_pod_permanently("db", 2));
+    // Deployments are only read if a PVC has no member.
+    crate::other_data::add_old_claim(&scene, "uploads");
     // Logs are only read if a container crashes.
-    let crashed = json!({"name": "postgres", "state": {"waiting": {"reason": "CrashLoopBackOff"}}});
+    let waiting = json!({"waiting": {"reason": "CrashLoopBackOff"}});
+    let crashed = json!({"name": "postgres", "restartCount": 1, "state": waiting});
+    // Revisions are only read if the StatefulSet has also changed.
+    scene.patch(
+        "statefulsets/db",
+        json!({"spec": {"revisionHistoryLimit": 5}}),
+    );
     scene.patch(
         "pods/db-1",
         json!({"status": {"containerStatuses": [crashed]}}),
@@ -367,6 +375,26 @@ fn migration_of_local_volumes_needs_exactly_the_documented_roles() {
         "",
     ));
     generate_both("copy", &CHANGE, &required);
+}
+
+#[test]
+fn debug_and_its_copy_need_no_further_role() {
+    let mut scene = postgres();
+    scene.install_mover();
+    let required = checked_permissions(&scene, "own/kubectl-stateful debug db-2 --copy");
+    let granted = documented(&[&CHANGE[..], &["copy", "snapshots-cluster"]].concat());
+    assert_eq!(&(&required - &granted) - &only_reviewed(), BTreeSet::new());
+}
+
+#[test]
+fn an_adoption_needs_only_documented_roles() {
+    let scene = crate::adopt::beside_released_volume();
+    scene
+        .run(&["adopt", "db-0", "--from", "pv/old", "--yes"])
+        .expect_exit(0);
+    let further = ["copy", "copy-cluster", "preflight", "preflight-cluster"];
+    let granted = documented(&[CHANGE, further].concat());
+    assert_eq!(&scene.permissions() - &granted, BTreeSet::new());
 }
 
 /// Three members of an unknown engine on two nodes, with network volumes.

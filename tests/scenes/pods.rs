@@ -72,7 +72,7 @@ fn restarting_container_is_reported_with_its_exit_code_and_the_command_that_show
     assert!(list.stdout.contains("log: no disk"), "{list:?}");
 
     let log = scene
-        .shell(restarting["next"].as_str().unwrap())
+        .shell(restarting["options"][0]["command"].as_str().unwrap())
         .expect_exit(0);
     assert_eq!(log.stdout, "no disk\n");
     let log_request = scene

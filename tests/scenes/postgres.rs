@@ -44,7 +44,7 @@ pub(crate) fn postgres() -> Scene {
     scene
 }
 
-fn answer_probes(scene: &Scene) {
+pub(crate) fn answer_probes(scene: &Scene) {
     scene.exec(|_, call| match call.args()[..] {
         _ if call.argv[0] == "du" => prints("40960\t/data"),
         [_] => prints(recorded(&format!("postgres/17/promote-{}.json", call.pod))),

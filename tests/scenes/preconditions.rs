@@ -146,7 +146,7 @@ fn no_failover_is_suggested_for_a_primary_that_cannot_be_queried() {
             "POSTGRES_USER must be set",
         ),
         (
-            2,
+            76,
             "FATAL:  sorry, too many clients already",
             "too many clients",
         ),

@@ -181,6 +181,31 @@ fn the_primary_needs_room_on_the_node_of_its_next_volume() {
 }
 
 #[test]
+fn a_refusal_that_can_be_overridden_has_the_obstacles_of_the_preflight() {
+    let scene = three_members();
+    let restart = ["restart", "q-2", "--yes"];
+    scene.deny(creates_pod);
+    assert_refused(
+        &scene,
+        &restart,
+        &["--allow unknown-role", "create the next pod of q-2"],
+    );
+    let overridden = dry_run(&scene, &["restart", "q-2", "--allow=crash"]).expect_exit(4);
+    assert!(!overridden.contains("next pod"), "{overridden:?}");
+
+    scene.forbid("create configmaps");
+    let scale_down = ["scale-down", "q", "--by=1", "--yes"];
+    assert_refused(
+        &scene,
+        &scale_down,
+        &[
+            "--allow data-loss",
+            "missing permission to create configmaps",
+        ],
+    );
+}
+
+#[test]
 fn obstacles_to_the_next_pod_can_be_overridden() {
     let scene = three_members();
     scene.deny(creates_pod);

@@ -107,7 +107,21 @@ fn a_restarted_master_gets_its_users_before_its_replicas_are_awaited() {
 }
 
 #[test]
-fn a_migration_saves_the_memory_before_it_stops_the_member() {
+fn debug_restores_the_memory_after_the_shell() {
+    assert_order(
+        &redis(AS_STARTED, IN_MEMORY),
+        &["debug", "redis-0", "--allow", "downtime"],
+        &[
+            "redis.save-configuration",
+            "evict",
+            "shell",
+            "redis.restore-configuration",
+        ],
+    );
+}
+
+#[test]
+fn a_migration_restores_the_memory_as_soon_as_the_member_runs() {
     let mut scene = redis(AS_STARTED, IN_MEMORY);
     scene.cluster(|cluster| cluster.make_node("node-4"));
     scene.install_mover();
@@ -120,6 +134,8 @@ fn a_migration_saves_the_memory_before_it_stops_the_member() {
             "redis.save-configuration",
             "evict",
             "redis.restore-configuration",
+            "redis.check-keys",
+            "finalize",
         ],
     );
 }
@@ -134,6 +150,21 @@ fn a_master_that_cannot_write_both_files_is_not_restarted() {
 }
 
 #[test]
+fn the_fix_for_the_taint_of_another_run_is_to_wait() {
+    let scene = redis(AS_STARTED, "");
+    let pod = scene.object("pods/redis-1");
+    let node = format!("nodes/{}", pod["spec"]["nodeName"].as_str().unwrap());
+    let taint = json!({"key": "kubectl-stateful.io/migrating-one", "effect": "NoSchedule"});
+    scene.patch(&node, json!({"spec": {"taints": [taint]}}));
+    let promote = ["promote", "redis", "--to", "1", "--dry-run"];
+    let refused = scene.run(&promote).expect_exit(4);
+    assert!(refused.contains("wait until the run"), "{refused:?}");
+
+    scene.patch(&node, json!({"spec": {"taints": null}}));
+    scene.run(&promote).expect_exit(0);
+}
+
+#[test]
 fn replicas_count_towards_maxclients() {
     let scene = redis("== connections\nconnected_clients:9\nmaxclients:10\n", "");
     let report = scene.status("redis");
@@ -141,5 +172,76 @@ fn replicas_count_towards_maxclients() {
     assert!(
         found.contains("redis-0") && found.contains("maxclients"),
         "{found}"
+    );
+}
+
+#[test]
+fn a_master_whose_container_has_restarted_saves_both_files_and_its_keys_are_checked() {
+    let scene = redis(AS_STARTED, "");
+    let command = ["restart", "redis-0", "--dry-run", "-o", "wide"];
+    let shown = scene.run(&command).expect_exit(0);
+    assert!(shown.contains("redis-0 has loaded its keys"), "{shown:?}");
+    assert!(!shown.contains("save a snapshot"), "{shown:?}");
+
+    let mut states = scene.object("pods/redis-0")["status"]["containerStatuses"].clone();
+    states[0]["restartCount"] = json!(1);
+    scene.patch(
+        "pods/redis-0",
+        json!({"status": {"containerStatuses": states}}),
+    );
+    let shown = scene.run(&command).expect_exit(0);
+    for text in [
+        "leave a snapshot on the volume of redis-0",
+        "snapshot when it stops",
+        "delete spare files",
+    ] {
+        assert!(shown.contains(text), "{shown:?}");
+    }
+}
+
+#[test]
+fn an_exchange_with_an_append_only_file_has_no_bgsave_in_its_pause() {
+    let scene = redis("== next-start\neither\n== memory\nused_memory:1000\n", "");
+    let command = ["promote", "redis", "--to", "1"];
+    assert_order(
+        &scene,
+        &command,
+        &[
+            "redis.write-spare",
+            "redis.save-at-shutdown",
+            "redis.fence",
+            "redis.check-keys",
+        ],
+    );
+    assert!(
+        !scene
+            .plan(&command)
+            .to_string()
+            .contains("redis.save-snapshot")
+    );
+}
+
+#[test]
+fn an_exchange_names_the_snapshot_that_stays() {
+    // Without the size of the data, the snapshot cannot be left to the shutdown.
+    assert_order(
+        &redis("== next-start\neither\n", ""),
+        &["promote", "redis", "--to", "1"],
+        &["redis.fence", "(BGSAVE); it stays on the volume"],
+    );
+}
+
+#[test]
+fn edits_and_a_replication_password_are_named_as_lost() {
+    let entries = "edits\tredis.conf\tmemory\tnever\tactive\t-\n\
+                   local\tmasterauth\tmemory\tnever\tactive\t-\n";
+    let plan = redis(AS_STARTED, entries)
+        .plan(&["promote", "redis", "--to", "1"])
+        .to_string();
+    let lost = "LOST from the memory of redis-0: any edits of redis.conf and masterauth";
+    assert!(plan.contains(lost), "{plan}");
+    assert!(
+        !plan.contains("EXCHANGED") && !plan.contains("NOT carried"),
+        "{plan}"
     );
 }

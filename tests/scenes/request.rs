@@ -117,6 +117,13 @@ impl ApiRequest {
             {
                 Some(Patch::Merge(self.body.clone()))
             }
+            "application/strategic-merge-patch+json"
+                if self.body["spec"]["template"].is_object() =>
+            {
+                Some(Patch::Containers(
+                    self.body["spec"]["template"]["spec"].clone(),
+                ))
+            }
             "application/strategic-merge-patch+json" => {
                 let removed = &self.body["metadata"]["$deleteFromPrimitiveList/finalizers"];
                 Some(Patch::RemoveFinalizers(removed.as_array()?.clone()))

@@ -546,11 +546,35 @@ fn no_member_is_restarted_with_a_template_that_may_reset_its_role() {
             .expect_exit(4)
             .contains("the new template may change")
     );
-    scene.patch("statefulsets/db", json!({"spec": {"replicas": 1}}));
-    let alone = scene
-        .run(&["rollout", "db", "--allow", "downtime", "--yes"])
-        .expect_exit(4);
-    assert!(alone.contains("the new template may change"), "{alone:?}");
+}
+
+#[test]
+fn an_only_member_needs_no_override_for_a_new_command_even_between_two_crashes() {
+    let scene = Scene::new("q", "busybox:1.37", 1);
+    scene.patch(
+        "statefulsets/q",
+        json!({"spec": {"updateStrategy": {"type": "OnDelete"}}}),
+    );
+    change_image(&scene, "q", "busybox:1.38", "two");
+    let mut data = scene.object("controllerrevisions/two")["data"].take();
+    data["spec"]["template"]["spec"]["containers"][0]["command"] = json!(["other"]);
+    scene.patch("controllerrevisions/two", json!({"data": data}));
+    scene.patch("statefulsets/q", data);
+    let plan = scene.run(&["rollout", "q", "--dry-run"]).expect_exit(0);
+    assert!(plan.contains("may change a command"), "{plan:?}");
+
+    // A start in the future is always recent.
+    let now = "2099-01-01T00:00:00Z";
+    let state = json!({
+        "name": "main", "ready": false, "restartCount": 2,
+        "state": {"running": {"startedAt": now}},
+        "lastState": {"terminated": {"exitCode": 1, "startedAt": now, "finishedAt": now}},
+    });
+    let unready = json!({"type": "Ready", "status": "False"});
+    let status = json!({"containerStatuses": [state], "conditions": [unready]});
+    scene.patch("pods/q-0", json!({"status": status}));
+    scene.run(&["rollout", "q", "--yes"]).expect_exit(0);
+    assert_eq!(replaced(&scene), ["q-0"]);
 }
 
 #[test]

@@ -204,6 +204,57 @@ fn a_governing_service_with_an_address_is_a_route() {
     assert_exchanges(&scene, &[], "service/db selects db-0");
 }
 
+/// `Scene::run` types the fixes of each refusal.
+#[test]
+fn no_fix_of_a_switchover_takes_the_dns_name_from_the_old_primary() {
+    let scene = without_write_service(two_sets());
+    add_unmounted_volumes(&scene, "db", ["dumps", "logs"]);
+    let spec = json!({"selector": {"set": "db"}, "clusterIP": "10.96.0.9"});
+    scene.patch("services/db", json!({"spec": spec}));
+    let promote = ["promote", "db", "--to", "db-read-1", "--dry-run"];
+    let refused = scene.run(&promote).expect_exit(4);
+    assert!(
+        refused.contains("selects-primary=false")
+            && !refused.contains("selector service db stateful"),
+        "{refused:?}"
+    );
+
+    add_write_service(&scene, "db-0");
+    let refused = scene.run(&promote).expect_exit(4);
+    assert!(refused.contains("writers to service/db-rw"), "{refused:?}");
+
+    let annotations = json!({"kubectl-stateful.io/selects-primary": "false"});
+    scene.patch(
+        "services/db",
+        json!({"metadata": {"annotations": annotations}}),
+    );
+    scene.run(&promote).expect_exit(0);
+}
+
+#[test]
+fn a_governing_service_that_selects_only_the_primary_is_no_dead_end() {
+    let scene = without_write_service(postgres());
+    scene.patch(
+        "services/db",
+        json!({"spec": {"selector": {POD_NAME: "db-0"}}}),
+    );
+    assert_exchanges(
+        &scene,
+        &["--to", "1"],
+        "service/db of db-1 selects only db-0",
+    );
+
+    // The primary could not start with the volume of db-1.
+    scene.patch("nodes/node-2", json!({"spec": {"unschedulable": true}}));
+    let refused = scene
+        .run(&["promote", "db", "--to", "1", "--dry-run"])
+        .expect_exit(4);
+    assert!(
+        refused.contains("set selector service db app=db -n shop"),
+        "{refused:?}"
+    );
+}
+
 #[test]
 fn downtime_does_not_accept_the_writes_that_other_sentinels_may_discard() {
     let scene = on_three_nodes(include_str!("../cluster/workloads/redis.yaml"));

@@ -237,7 +237,8 @@ impl Scene {
 
     /// Starts the program on a new terminal, where it can prompt.
     pub(crate) fn start_on_terminal(&self, args: &[&str]) -> Running {
-        let line = format!("exec '{PROGRAM}' {} -n {}", args.join(" "), self.namespace);
+        let program = self.program.display();
+        let line = format!("exec '{program}' {} -n {}", args.join(" "), self.namespace);
         let mut terminal = self.home.command(require_program("script"));
         terminal
             .args(["-qefc", &line, "/dev/null"])

@@ -700,8 +700,9 @@ fn a_snapshot_has_only_listed_values_and_gives_the_same_status() {
     let saved = scene
         .run(&["report", "db", "--file", "db.json"])
         .expect_exit(0);
+    // The primary also answers the probe for clients.
     assert!(
-        saved.contains("3 Pod") && saved.contains("3 answers of databases"),
+        saved.contains("3 Pod") && saved.contains("4 answers of databases"),
         "{saved:?}"
     );
     let found = scene.shell("grep -o 'SECRET-[a-z-]*' db.json").stdout;

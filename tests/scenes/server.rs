@@ -329,8 +329,15 @@ impl ServerState {
             self.cluster.shutdowns.push(call.pod);
             return prints("");
         }
+        if call.tests_clients() {
+            self.cluster.earlier_logins.push(call.args()[1].to_owned());
+            return prints(self.cluster.clients);
+        }
         if call.tests_preconditions() {
             return prints(self.cluster.preconditions);
+        }
+        if let ["du", "-akx", .., mount] = call.args()[..] {
+            return prints(format!("{}\t{mount}\n", self.cluster.used_bytes >> 10));
         }
         if call.reads_log_file() {
             return prints(self.cluster.log_file);

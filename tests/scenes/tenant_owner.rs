@@ -13,6 +13,7 @@ use kubectl_stateful::plan::Goal;
 use serde_json::{Value, json};
 use strum::VariantNames;
 
+use crate::adopt::beside_released_volume;
 use crate::cluster::Cluster;
 use crate::controllers::name_of;
 use crate::disks::{MIGRATE, scheduled_scene};
@@ -663,7 +664,7 @@ fn a_running_copy_pod_does_not_prove_that_its_pvc_is_bound() {
 }
 
 /// Three members with network volumes. Only q-1 is on node-2.
-fn network_volumes() -> Scene {
+pub(crate) fn network_volumes() -> Scene {
     let scene = Scene::in_namespace("shop");
     scene.cluster(|cluster| cluster.make_node("node-2"));
     scene.add_stateful_set("q", "busybox:1.37", 3);
@@ -838,7 +839,7 @@ fn galera_with_positions() -> Scene {
     scene
 }
 
-fn without_node(scene: Scene, node: &str) -> Scene {
+pub(crate) fn without_node(scene: Scene, node: &str) -> Scene {
     set_power(&scene, node, false);
     let spec = json!({"renewTime": "2026-01-01T00:00:00.000000Z"});
     scene.add("leases", json!({"metadata": {"name": node}, "spec": spec}));
@@ -879,7 +880,9 @@ fn genuine_runs() -> Vec<Genuine> {
             "migrate db-0 --to node-4 --allow unknown-role",
         ),
         (postgres(), "rebuild db-1"),
+        (beside_released_volume(), "adopt db-0 --from pv/old"),
         (postgres(), "restart db-2"),
+        (postgres(), "debug db-2"),
         (postgres(), "drain node-3"),
         (postgres(), "promote db --to 1"),
         (one_local_volume(), "promote db --to 1"),
@@ -907,6 +910,11 @@ fn genuine_runs() -> Vec<Genuine> {
     let mut runs = vec![
         record(&postgres(), "drain node-3", second_run),
         record(&with_larger_revision(), "resize q --size 20Gi", second_run),
+        record(
+            &beside_released_volume(),
+            "adopt db-0 --from pv/old",
+            second_run,
+        ),
         record(&scaled, "undo q", second_run),
         record(&migrated, "cleanup db", second_run),
     ];

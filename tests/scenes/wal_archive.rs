@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use crate::exec::{Answer, Call, prints};
 use crate::postgres::postgres;
 use crate::promotions::{kill_at, postgres_answer};
+use crate::routes::without_write_service;
 use crate::scene::{Scene, steps_of};
 
 const SWITCHOVER: [&str; 5] = ["promote", "db", "--to", "db-1", "--dry-run"];
@@ -161,4 +162,23 @@ fn a_rolling_restart_shows_the_caveats_that_its_outline_did_not_have() {
         &["restart", "db", "--yes"],
         "db-1: NOT carried over: ssl",
     );
+}
+
+#[test]
+fn both_kinds_of_failover_check_the_archiver_after_all_other_steps() {
+    for (scene, primary) in [
+        (postgres(), "db-1"),
+        (without_write_service(postgres()), "db-0"),
+    ] {
+        scene.exec(|_, call| match call.ordinal() {
+            0 => postgres_answer(call, &[0]),
+            _ => answer(call, "", |server| server["wal_receiver"] = Value::Null),
+        });
+        let steps = steps_of(&scene.plan(&["promote", "db", "--failover", "--to", "1"]));
+        let last = steps.as_array().unwrap().last().unwrap().to_string();
+        assert!(
+            last.contains(&format!("check that {primary} archives its WAL")),
+            "{last}"
+        );
+    }
 }

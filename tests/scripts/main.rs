@@ -7,11 +7,15 @@
     reason = "a test fails by panicking"
 )]
 
+mod adopt;
+mod clients;
+mod cures;
 mod image;
 mod mysql;
 mod mysql_configuration;
 mod mysql_preconditions;
 mod node;
+mod older_directory;
 mod postgres;
 mod postgres_candidates;
 mod postgres_configuration;
@@ -21,4 +25,5 @@ mod program;
 mod rebuild;
 mod redis;
 mod redis_configuration;
+mod repairs;
 mod set;

@@ -687,3 +687,41 @@ fn switchover_works_without_root_without_a_password_and_with_tls_required() {
     set.run_switchover(0, 1, SwitchoverPath::Auto);
     set.wait_until_all_replicate_from(1);
 }
+
+#[test]
+fn a_broken_sibling_blocks_no_failover_and_a_stopped_one_has_a_fix() {
+    let mut set = start_with_data(&MARIADB);
+    eventually("the table", || {
+        try_sql(&set, 2, "SELECT * FROM shop.written")
+    });
+    sql(
+        &set,
+        2,
+        "STOP SLAVE SQL_THREAD; SET sql_log_bin = 0; INSERT INTO shop.written VALUES (9)",
+    );
+    sql(
+        &set,
+        0,
+        "INSERT INTO shop.written VALUES (9); CREATE TABLE shop.later (n int)",
+    );
+    eventually("the last transaction", || {
+        try_sql(&set, 1, "SELECT * FROM shop.later")
+    });
+    set.pods[0].stop_server(MARIADB.stop);
+
+    let fix = "START SLAVE SQL_THREAD";
+    let objections = format!("{:?}", set.failover(0, 1).objections);
+    assert!(objections.contains(fix), "{objections}");
+    sql(&set, 2, fix);
+    let failover = eventually("a broken sibling", || {
+        let failover = set.plan_failover(0, 1);
+        let notes = format!("{:?}", failover.notes);
+        if notes.contains("is not awaited") {
+            Ok(failover)
+        } else {
+            Err(notes)
+        }
+    });
+    set.run_failover(0, &failover);
+    assert_eq!(sql(&set, 1, "SELECT @@read_only"), "0");
+}

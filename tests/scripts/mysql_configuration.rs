@@ -3,6 +3,7 @@
 
 use kubectl_stateful::engine::SwitchoverPath;
 use kubectl_stateful::model::{Applies, EntryKey, Place, entry_names};
+use kubectl_stateful::phrase::Flags;
 
 use super::mysql::{MARIADB, MYSQL, sql, start_with_data};
 use super::set::StatefulSet;
@@ -125,21 +126,46 @@ fn set_global_survives_a_restart_unless_the_template_changes_the_variable() {
 }
 
 #[test]
-fn events_move_unchanged_and_without_transactions_and_a_failover_names_them() {
+fn variables_of_a_member_key_caches_and_foreign_servers_are_named() {
+    let set = start_with_data(&MARIADB);
+    sql(
+        &set,
+        0,
+        "CREATE SERVER remote FOREIGN DATA WRAPPER mysql OPTIONS (HOST 'x');
+        SET GLOBAL auto_increment_increment = 10, GLOBAL hot.key_buffer_size = 1048576;
+        SET GLOBAL rpl_semi_sync_master_enabled = ON, GLOBAL read_only = OFF",
+    );
+    assert_eq!(differences(&set), ["server remote"]);
+    let lost = set
+        .configuration(0)
+        .keys_with(|entry| entry.place == Place::Memory && entry.applies == Applies::Never);
+    assert_eq!(
+        entry_names(&lost),
+        [
+            "auto_increment_increment",
+            "key_cache_hot",
+            "rpl_semi_sync_master_enabled"
+        ]
+    );
+}
+
+#[test]
+fn events_move_unchanged_and_without_transactions_and_a_failover_prints_their_command() {
     let enabled = "SELECT EVENT_NAME, DEFINER, CHARACTER_SET_CLIENT, SQL_MODE
         FROM information_schema.events WHERE STATUS = 'ENABLED' AND @@event_scheduler = 'ON'";
     for (fixture, gtids) in [
         (&MYSQL, "SELECT @@GLOBAL.gtid_executed"),
         (&MARIADB, "SELECT @@gtid_binlog_state"),
     ] {
-        let set = start_with_data(fixture);
+        let mut set = start_with_data(fixture);
         sql(
             &set,
             0,
             "SET GLOBAL event_scheduler = ON; SET NAMES latin1;
             CREATE DEFINER = replicator EVENT shop.`it's ``; late` ON SCHEDULE EVERY 1 DAY
               STARTS NOW() + INTERVAL 1 DAY DO DO 1;
-            CREATE EVENT shop.retired ON SCHEDULE EVERY 1 DAY DISABLE DO DO 1",
+            CREATE DEFINER = replicator EVENT shop.retired ON SCHEDULE EVERY 1 DAY
+              STARTS NOW() + INTERVAL 1 DAY DISABLE DO DO 1",
         );
         let events = sql(&set, 0, enabled);
         let history = sql(&set, 0, gtids);
@@ -158,8 +184,21 @@ fn events_move_unchanged_and_without_transactions_and_a_failover_names_them() {
         }
 
         set.pods[1].stop_server(fixture.stop);
-        let notes = format!("{:?}", set.plan_failover(1, 2).notes);
-        assert!(notes.contains("shop.retired"), "{notes}");
+        let failover = set.plan_failover(1, 2);
+        set.run_failover(1, &failover);
+        let notes: String = failover
+            .notes
+            .iter()
+            .map(|note| note.render(&Flags::NONE))
+            .collect();
+        let (_, command) = notes.split_once("-- mysql -e '").unwrap();
+        let (statements, rest) = command.split_once('\'').unwrap();
+        assert!(rest.contains("; late"), "{notes}");
+        sql(&set, 2, statements);
+        assert_eq!(
+            sql(&set, 2, enabled),
+            events.replace("it's `; late", "retired")
+        );
     }
 }
 

@@ -189,6 +189,18 @@ fn a_refused_file_blocks_nothing_and_needs_a_new_base_backup() {
 }
 
 #[test]
+fn a_duplicate_that_the_archive_refuses_keeps_no_later_file_out() {
+    let mut set = start_with_backup();
+    let first = leave_unarchived(&set);
+    set.pods[0].sh(&format!("cp -p $PGDATA/pg_wal/{first} /shared"));
+    fail_primary(&set, 0);
+    let promotion = set.plan_failover(0, 1);
+    let rejoin = set.run_failover(0, &promotion).unwrap();
+    set.rejoin(0, &rejoin).unwrap();
+    assert!(restore_is_complete(&set));
+}
+
+#[test]
 fn a_timeline_that_has_begun_without_archive_mode_is_archived() {
     let mut set = start_with_backup();
     let restart_with = |set: &mut StatefulSet, mode: &str| {

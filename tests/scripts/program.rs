@@ -7,9 +7,9 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use kubectl_stateful::engine::{
-    FailedPrimary, FailoverDetails, HelperTask, MemberServer, OldPrimary, ProbeAnswers, Promotion,
-    PromotionRequest, Rejoin, Removal, RemovalRequest, SwitchoverDetails, SwitchoverPath,
-    separate_configurations,
+    FailedPrimary, FailoverDetails, HelperTask, MemberServer, OldPrimary, Places, ProbeAnswers,
+    Promotion, PromotionRequest, Rejoin, Removal, RemovalRequest, SwitchoverDetails,
+    SwitchoverPath, separate_configurations,
 };
 use kubectl_stateful::model::{
     Answer, Configuration, Known, Outcome, Pod as PodModel, Probe, ProbeOutput, Role, Verdict,
@@ -47,10 +47,17 @@ impl StatefulSet {
 
     /// Reads the state of a member that does not replicate.
     pub(crate) fn configuration(&self, ordinal: usize) -> Configuration {
+        self.configuration_with(ordinal, Places::Exact)
+    }
+
+    pub(crate) fn configuration_with(&self, ordinal: usize, places: Places) -> Configuration {
         let model = &self.models[ordinal];
-        let probes =
-            self.engine
-                .probes_with_configuration(&self.workload, model, &model.containers[0].name);
+        let probes = self.engine.probes_with_configuration(
+            &self.workload,
+            model,
+            &model.containers[0].name,
+            places,
+        );
         let mut outputs: Vec<_> = probes
             .iter()
             .map(|probe| self.start_probe(ordinal, probe)())
@@ -522,6 +529,7 @@ impl StatefulSet {
 pub(crate) fn result(argv: &[String], answer: Answer) -> Result<String, Outcome> {
     match Outcome::of(argv, answer) {
         Outcome::Done(value) => Ok(value),
+        Outcome::Warned(warning) => Ok(format!("warning: {warning}")),
         other @ (Outcome::Again(_) | Outcome::Failed(_) | Outcome::Unknown(_)) => Err(other),
     }
 }

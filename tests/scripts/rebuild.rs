@@ -89,11 +89,37 @@ fn assert_exact_copy(set: &StatefulSet) {
 }
 
 #[test]
-fn mysql_is_cloned_exactly_once_all_tables_are_innodb() {
+fn myisam_is_copied_exactly_from_a_replica_or_else_from_the_primary() {
     let mut set = mysql::start_with_data(&MYSQL);
     mysql::sql(&set, 0, CONTENT);
-    let reason = plan(&set).objection.unwrap().reason;
-    assert!(reason.contains("shop.legacy"), "{reason}");
+    set.run_as("mysql");
+    for cost in ["my-1 applies no transactions", "WRITES WAIT on my-0"] {
+        eventually("the donor", || {
+            let caveat = plan(&set).caveat.unwrap_or_default();
+            if caveat.contains(cost) {
+                Ok(())
+            } else {
+                Err(caveat)
+            }
+        });
+        rebuild(&mut set);
+        assert_exact_copy(&set);
+        let applier = "SELECT SERVICE_STATE FROM performance_schema.replication_applier_status";
+        assert_eq!(mysql::sql(&set, 1, applier), "ON");
+
+        mysql::sql(&set, 0, "DELETE FROM shop.written WHERE number = 4");
+        mysql::sql(
+            &set,
+            1,
+            "STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_DELAY = 1; START REPLICA",
+        );
+    }
+}
+
+#[test]
+fn mysql_is_cloned_exactly_beside_a_long_query() {
+    let mut set = mysql::start_with_data(&MYSQL);
+    mysql::sql(&set, 0, CONTENT);
     mysql::sql(&set, 0, "ALTER TABLE shop.legacy ENGINE=InnoDB");
 
     let _query = start_long_statement(&set, "SELECT SLEEP(300) FROM shop.written");

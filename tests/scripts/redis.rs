@@ -34,7 +34,7 @@ pub(crate) const REDIS: Fixture = Fixture {
 };
 
 /// The same with a sentinel in each pod.
-const WITH_SENTINEL: Fixture = Fixture {
+pub(crate) const WITH_SENTINEL: Fixture = Fixture {
     name: "node",
     command: r#"
         cd /data

@@ -1,10 +1,10 @@
 //! Redis: settings and users, which do not replicate, and hardened servers.
 
-use kubectl_stateful::engine::SwitchoverPath;
+use kubectl_stateful::engine::{Places, SwitchoverPath};
 use kubectl_stateful::model::{Place, Role, entry_names};
 
-use super::redis::{REDIS, redis_cli, start_with_data};
-use super::set::StatefulSet;
+use super::redis::{REDIS, WITH_SENTINEL, redis_cli, start_with_data};
+use super::set::{Fixture, StatefulSet};
 
 #[track_caller]
 fn run(set: &StatefulSet, ordinal: usize, line: &str) -> String {
@@ -161,4 +161,132 @@ fn port_socket_tls_and_user_are_found() {
         restart_with(&mut set, 0, lines);
         set.wait_for_role(0, Role::Primary);
     }
+}
+
+#[test]
+fn a_master_keeps_its_last_write_if_appendonly_is_enabled_and_a_new_path_is_reported() {
+    let mut set = start_with("appendonly no");
+    run(&set, 0, "write-spare aof optional");
+    redis_cli(&set, 0, "SET d 4");
+    restart_with(&mut set, 0, "appendonly yes");
+    assert_eq!(run(&set, 0, "check-keys /data/dump.rdb no 3 current"), "");
+    assert_eq!(redis_cli(&set, 0, "GET d"), "4");
+
+    restart_with(&mut set, 0, "dir /tmp");
+    let arguments = ["/data/dump.rdb", "yes", "4", "current"].map(str::to_owned);
+    let check = || set.run_operation(0, "redis.check-keys", &arguments, "");
+    assert!(check().unwrap_err().contains("another dir"));
+    assert!(check().unwrap().starts_with("warning:"));
+}
+
+#[test]
+fn status_starts_no_server_and_a_restore_that_cannot_log_in_only_warns() {
+    let set = start_with_data(&REDIS);
+    redis_cli(&set, 0, "CONFIG SET hz 20");
+    set.pods[0].sh("ln -s /bin/false /usr/local/sbin/redis-server");
+    let wanted = set.configuration_with(0, Places::Estimated);
+    let found = wanted.differences(&set.configuration(1));
+    assert_eq!(
+        entry_names(found.iter().map(|difference| &difference.key)),
+        ["hz"]
+    );
+
+    redis_cli(&set, 0, "CONFIG SET requirepass other");
+    assert!(run(&set, 0, "restore-configuration").starts_with("warning:"));
+}
+
+#[test]
+fn a_line_that_was_rewritten_or_edited_outside_the_volume_exists_only_in_memory() {
+    const OUTSIDE: Fixture = Fixture {
+        command: r#"
+            cd /data
+            printf '%s\n' 'hz 15' 'repl-diskless-sync-delay 0' >/tmp/redis.conf
+            [ "$HOSTNAME" = redis-0 ] || echo 'replicaof redis-0.redis 6379' >>/tmp/redis.conf
+            exec redis-server /tmp/redis.conf --requirepass "$REDIS_PASSWORD" \
+              --masterauth "$REDIS_PASSWORD""#,
+        ..REDIS
+    };
+    let set = StatefulSet::start(&OUTSIDE);
+    redis_cli(&set, 0, "CONFIG SET hz 20");
+    assert_eq!(redis_cli(&set, 0, "CONFIG REWRITE"), "OK");
+    assert_eq!(differences(&set), ["setting:hz"]);
+
+    set.pods[1].sh("sleep 2; echo 'timeout 90' >>/tmp/redis.conf");
+    redis_cli(&set, 1, "CONFIG SET timeout 90 masterauth other");
+    let in_memory = |ordinal: usize| {
+        let configuration = set.configuration(ordinal);
+        entry_names(&configuration.keys_with(|entry| entry.place == Place::Memory))
+    };
+    let untouched = in_memory(0);
+    let edited = in_memory(1);
+    for name in ["any edits of redis.conf", "timeout", "masterauth"].map(str::to_owned) {
+        assert!(
+            edited.contains(&name) && !untouched.contains(&name),
+            "{name}"
+        );
+    }
+}
+
+#[test]
+fn the_own_password_as_masterauth_is_named_unless_an_argument_or_a_file_may_have_it() {
+    let is_named = |set: &StatefulSet| {
+        let keys = set
+            .configuration(1)
+            .keys_with(|entry| entry.place == Place::Memory);
+        entry_names(&keys).contains(&"masterauth".to_owned())
+    };
+    let mut set = StatefulSet::start(&REDIS);
+    redis_cli(&set, 1, "CONFIG SET masterauth a-password");
+    assert!(!is_named(&set));
+
+    set.workload.template.containers[0].omits_replication_login = true;
+    assert!(is_named(&set));
+
+    assert_eq!(redis_cli(&set, 1, "CONFIG REWRITE"), "OK");
+    assert!(!is_named(&set));
+}
+
+#[test]
+fn sentinels_switch_over_once_they_have_the_secret_name_of_config() {
+    let mut set = start_with_data(&WITH_SENTINEL);
+    restart_with(&mut set, 1, "rename-command CONFIG \"\"");
+    assert_eq!(set.refusal("settings"), "CONFIG is disabled on node-1");
+
+    set.pods[1].sh("sed -i /^rename-command/d /data/redis.conf");
+    for ordinal in 0..3 {
+        // The restart of the master must not cause a failover.
+        for option in [
+            "rename-command CONFIG hidden",
+            "down-after-milliseconds 60000",
+        ] {
+            let command = format!("-p 26379 SENTINEL SET mymaster {option}");
+            assert_eq!(redis_cli(&set, ordinal, &command), "OK");
+        }
+    }
+    for ordinal in 0..3 {
+        restart_with(&mut set, ordinal, "rename-command CONFIG hidden");
+    }
+    set.wait_until_all_replicate_from(0);
+    set.run_switchover(0, 1, SwitchoverPath::Auto);
+}
+
+#[test]
+fn no_spare_file_outlasts_a_restart_or_an_undo() {
+    let mut set = start_with_data(&REDIS);
+    restart_with(&mut set, 0, "save \"\"");
+    set.pods[0].sh("rm -f /data/dump.rdb");
+    let before = set.pods[0].sh("ls /data");
+    run(&set, 0, "write-spare snapshot required");
+    run(&set, 0, "save-at-shutdown");
+    restart_with(&mut set, 0, "");
+    assert_eq!(run(&set, 0, "check-keys /data/dump.rdb yes 3 current"), "");
+    assert_eq!(set.pods[0].sh("ls /data"), before);
+
+    redis_cli(&set, 0, "CONFIG SET appendonly no");
+    set.pods[0].sh("rm -r /data/appendonlydir");
+    let before = set.pods[0].sh("ls /data");
+    run(&set, 0, "write-spare aof required");
+    run(&set, 0, "drop-spare");
+    assert_eq!(set.pods[0].sh("ls /data"), before);
+    assert!(redis_cli(&set, 0, "CONFIG GET appendonly").ends_with("no"));
 }

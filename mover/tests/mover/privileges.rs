@@ -204,7 +204,7 @@ fn without_root_the_root_directory_of_a_volume_may_belong_to_root() {
     let (kind, message) = pair.live().unwrap_err();
     assert_eq!(
         (kind, message.contains(". belongs to owner 0")),
-        (FaultKind::Permission, true),
+        (FaultKind::Owner, true),
         "{message}"
     );
 }
@@ -233,11 +233,28 @@ fn without_root_mount_points_get_the_own_user_and_other_files_only_on_request() 
     assert_eq!(copied("mounted.conf"), (NOBODY, NOBODY, 0o644));
 
     write_as_root("program", "text", 0o4755);
-    assert_eq!(pair.live().unwrap_err().0, FaultKind::Permission);
+    assert_eq!(pair.live().unwrap_err().0, FaultKind::Owner);
     pair.take_ownership = TakeOwnership::All;
     pair.last().unwrap();
     assert_eq!(copied("program"), (NOBODY, NOBODY, 0o755));
     assert_eq!(fs::read(target.join("program")).unwrap(), b"text");
+}
+
+#[test]
+#[ignore = "needs root"]
+fn without_root_a_copy_returns_into_a_mount_point_of_root() {
+    let mut pair = Pair::new();
+    unprivileged(&mut pair);
+    fs::create_dir(pair.source.join("sub-path")).unwrap();
+    fs::write(pair.source.join("sub-path/table"), b"saved").unwrap();
+    give(&pair.source);
+    let target = pair.target.join("sub-path");
+    fs::create_dir(&target).unwrap();
+    fs::set_permissions(&target, fs::Permissions::from_mode(0o777)).unwrap();
+
+    pair.last().unwrap();
+    assert_eq!(fs::read(target.join("table")).unwrap(), b"saved");
+    assert_eq!(fs::metadata(&target).unwrap().uid(), 0);
 }
 
 #[test]
@@ -247,7 +264,7 @@ fn a_file_that_cannot_be_read_or_given_away_fails_the_pass() {
     unprivileged(&mut pair);
     fs::write(pair.source.join("of-root"), b"secret").unwrap();
     let (kind, message) = pair.live().unwrap_err();
-    assert_eq!(kind, FaultKind::Permission, "{message}");
+    assert_eq!(kind, FaultKind::Owner, "{message}");
     assert!(message.contains("of-root belongs to owner 0"), "{message}");
     give(&pair.source);
     fs::set_permissions(

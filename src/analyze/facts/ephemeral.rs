@@ -2,7 +2,9 @@
 
 use super::context::{OrdinalContext, SetContext};
 use crate::engines;
-use crate::model::{ContainerSpec, EphemeralKind, Known, Recognised, Resource, Topology};
+use crate::model::{
+    ContainerSpec, EphemeralKind, Known, Recognised, Resource, Topology, mount_containing,
+};
 use crate::phrase::name_or_quote;
 
 /// Images of databases, by the last part of their repository.
@@ -197,13 +199,8 @@ pub(crate) fn misplaced_data(
         else {
             return used.map(|_| None);
         };
-        let above = container
-            .mounts
-            .iter()
-            .filter(|(_, path)| std::path::Path::new(directory).starts_with(path));
         // Outside all mounts, it may be a link to a volume that is in use.
-        let is_on_claim = above
-            .max_by_key(|(_, path)| path.len())
+        let is_on_claim = mount_containing(&container.mounts, directory)
             .map(|(volume, _)| is_claim(volume))
             .or(used.is_none().then_some(false))?;
         let directory = name_or_quote(directory);
@@ -218,20 +215,25 @@ pub(crate) fn misplaced_data(
     )
 }
 
+pub(super) fn has_database_image(container: &ContainerSpec) -> bool {
+    let base = container.image_base();
+    // The router of a sharded MongoDB has the image of the server.
+    container.name.as_str() != "mongos"
+        && (DATABASE_IMAGES.contains(&base) || CACHE_IMAGES.contains(&base))
+}
+
 fn database_container<'a>(
     context: &SetContext<'a>,
     recognised: &Recognised,
 ) -> Option<&'a ContainerSpec> {
     let containers = &context.workload.template.containers;
-    let known = |container: &&ContainerSpec| {
-        let base = container.image_base();
-        // The router of a sharded MongoDB has the image of the server.
-        container.name.as_str() != "mongos"
-            && (DATABASE_IMAGES.contains(&base) || CACHE_IMAGES.contains(&base))
-    };
-    containers.iter().find(known).or_else(|| {
-        let engine = engines::by_name(&recognised.engine).filter(|engine| !engine.is_generic())?;
-        let name = engines::container(engine, context.workload, context.pods().next()?, None)?;
-        containers.iter().find(|container| container.name == name)
-    })
+    containers
+        .iter()
+        .find(|container| has_database_image(container))
+        .or_else(|| {
+            let engine =
+                engines::by_name(&recognised.engine).filter(|engine| !engine.is_generic())?;
+            let name = engines::container(engine, context.workload, context.pods().next()?, None)?;
+            containers.iter().find(|container| container.name == name)
+        })
 }

@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use itertools::Itertools;
 
+use super::outside::claims_outside_sets;
 use super::reach::{NodeAccess, NodeIndex};
 use crate::model::{
     Attachment, Autoscaler, Claim, ContainerName, Endpoint, Event, Gap, KEEPER_LABEL, Meta,
-    NetworkPolicy, Node, Pdb, Pod, ProbeOutput, RETAINED_LABEL, Resource, Service, Snapshot,
-    StorageClass, UnfinishedRun, Volume, VolumeUsage, Workload, split_ordinal,
+    NetworkPolicy, Node, Pdb, Pod, ProbeOutput, RETAINED_LABEL, Resource, SAVED_LABEL, Service,
+    Snapshot, StorageClass, UnfinishedRun, Volume, VolumeUsage, Workload, split_ordinal,
 };
 use crate::phrase::Quote;
 
@@ -28,6 +29,8 @@ pub(crate) struct Index<'a> {
     /// PVCs by their name without the ordinal.
     claims_by_stem: Named<'a, Vec<(u32, &'a Claim)>>,
     claim_users: Named<'a, Vec<&'a Pod>>,
+    saved_claims: Vec<&'a Claim>,
+    unused_claims: HashMap<&'a str, Vec<&'a Claim>>,
     volumes: HashMap<&'a str, &'a Volume>,
     volumes_of: Named<'a, Vec<&'a Volume>>,
     volumes_at: HashMap<&'a str, Vec<&'a Volume>>,
@@ -106,6 +109,8 @@ impl<'a> Index<'a> {
                 .map(|claim| (name(&claim.meta), claim))
                 .collect(),
             claims_by_stem: group_by_name(snapshot.claims.iter().filter_map(claim_stem)),
+            saved_claims: saved_claims(snapshot),
+            unused_claims: unused_claims(snapshot),
             claim_users: group_by_name(snapshot.pods.iter().flat_map(|pod| {
                 pod.claims
                     .iter()
@@ -271,6 +276,16 @@ impl<'a> Index<'a> {
     /// The PVCs named `STEM-ORDINAL`, with their ordinals.
     pub(crate) fn claims_with_stem(&self, namespace: &str, stem: &str) -> &[(u32, &'a Claim)] {
         lookup(&self.claims_by_stem, namespace, stem)
+    }
+
+    /// The bound PVCs of a namespace that no known pod or Deployment mounts.
+    pub(crate) fn unused_claims(&self, namespace: &str) -> &[&'a Claim] {
+        self.unused_claims.get(namespace).map_or(&[], Vec::as_slice)
+    }
+
+    /// The PVCs with copies of `debug`, in all namespaces.
+    pub(crate) fn saved_claims(&self) -> &[&'a Claim] {
+        &self.saved_claims
     }
 
     /// The pods that mount a PVC.
@@ -488,6 +503,34 @@ fn is_controlled_by(pod: &Pod, workload: &Workload) -> bool {
         owner.uid == workload.meta.uid
     };
     owner.kind == "StatefulSet" && same
+}
+
+fn saved_claims(snapshot: &Snapshot) -> Vec<&Claim> {
+    snapshot
+        .claims
+        .iter()
+        .filter(|claim| claim.meta.labels.contains_key(SAVED_LABEL))
+        .collect()
+}
+
+fn unused_claims(snapshot: &Snapshot) -> HashMap<&str, Vec<&Claim>> {
+    let mut mounted = BTreeSet::new();
+    for deployment in snapshot.deployments.iter().flatten() {
+        if deployment.replicas > 0 {
+            let namespace = deployment.meta.namespace.as_str();
+            mounted.extend(
+                deployment
+                    .claims
+                    .iter()
+                    .map(|(_, claim)| (namespace, claim.as_str())),
+            );
+        }
+    }
+    claims_outside_sets(snapshot)
+        .into_iter()
+        .filter(|claim| !mounted.contains(&name(&claim.meta)))
+        .map(|claim| (claim.meta.namespace.as_str(), claim))
+        .into_group_map()
 }
 
 fn claim_stem(claim: &Claim) -> Option<(Name<'_>, (u32, &Claim))> {

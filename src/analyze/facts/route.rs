@@ -210,9 +210,15 @@ impl Route<'_> {
     }
 }
 
-/// Whether a Service is the governing one of a StatefulSet, and has no address for clients.
+/// Whether a Service is the governing one of a StatefulSet, and has no address for writers.
 pub fn gives_names(service: &Service, set: &Workload) -> bool {
-    service.meta.name == set.service && service.is_headless()
+    service.meta.name == set.service && (service.is_headless() || is_without_writers(service))
+}
+
+/// Whether a user has declared that no writer connects through a Service.
+fn is_without_writers(service: &Service) -> bool {
+    let declared = service.meta.annotations.get(WRITES_ANNOTATION);
+    declared.is_some_and(|value| value == "false")
 }
 
 /// Whether a StatefulSet selects its pods by a label, which therefore must not change.
@@ -246,6 +252,9 @@ pub fn address_list(
 /// Whether a Service is meant for writes: it selects the primary's label, or it selects one pod and
 /// is named or annotated accordingly.
 pub(crate) fn is_for_writes(service: &Service) -> bool {
+    if is_without_writers(service) {
+        return false;
+    }
     let by_label = service
         .selector
         .iter()

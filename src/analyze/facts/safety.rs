@@ -109,6 +109,7 @@ impl SafetyCheck<'_, '_> {
             .containers
             .iter()
             .any(|container| container.forces_new_cluster)
+            && self.database.replicas() > 1
         {
             found.push(Rule::RoleReset.objection(
                 Unknowable,
@@ -139,12 +140,20 @@ impl SafetyCheck<'_, '_> {
     /// A primary is never safe to stop: its data may be ahead of all others.
     fn check_primary(&self, ordinal: &OrdinalContext<'_>, found: &mut Vec<Objection>) {
         match self.member(ordinal).and_then(|member| member.role.value()) {
+            Some(Role::Primary) if self.topology.separation.is_some() => {
+                found.push(Rule::NotReplicated.permanent("no other server has a copy of its data"));
+            }
             Some(Role::Primary)
                 if matches!(self.replication.leadership, Leadership::Several(_)) =>
             {
                 found.push(
                     Rule::TwoPrimaries
                         .permanent("one of several primaries: its writes may exist nowhere else"),
+                );
+            }
+            Some(Role::Primary) if self.database.replicas() == 1 => {
+                found.push(
+                    Rule::Primary.permanent("primary: writes stop until it has started again"),
                 );
             }
             Some(Role::Primary) => {
@@ -394,9 +403,11 @@ impl SafetyCheck<'_, '_> {
         if remaining == 0 {
             found.push(self.shortage(Rule::LastCopy.transient("no other member is ready")));
         } else if remaining * 2 <= desired && !self.context.lacks_pods() {
-            found.push(self.shortage(Rule::Quorum.transient(format!(
-                "only {remaining} of {desired} members would remain ready: no majority"
-            ))));
+            let mut reason = format!("only {remaining} of {desired} members would remain ready");
+            if !self.topology.has_manual_roles() {
+                reason.push_str(": no majority");
+            }
+            found.push(self.shortage(Rule::Quorum.transient(reason)));
         }
         let reason = format!("cluster role unknown ({why})");
         found.push(if engines::is_generic(self.engine) {

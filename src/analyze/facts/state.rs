@@ -15,6 +15,9 @@ pub(crate) const RESTART_LOOP_THRESHOLD: u32 = 5;
 /// Twice the longest back-off of the kubelet.
 pub(crate) const RECENT_RESTART_SECONDS: i64 = 600;
 
+/// Without a readiness probe, even a container that fails at once is ready for a moment.
+pub(crate) const RECOVERY_SECONDS: i64 = 10;
+
 /// A start or a first sync that takes longer may be failing again and again.
 pub(crate) const PATIENCE_SECONDS: i64 = 30 * 60;
 
@@ -114,6 +117,9 @@ fn cannot_start(container: &ContainerState) -> bool {
 /// The container that is in a restart loop, if any.
 pub(crate) fn crash_looping_container(pod: &Pod, now: jiff::Timestamp) -> Option<&ContainerState> {
     pod.container_states.iter().find(|container| {
+        if has_recovered(container, now) {
+            return false;
+        }
         let waits =
             matches!(&container.now, Phase::Waiting { reason, .. } if reason == "CrashLoopBackOff");
         let is_recent = last_end(container)
@@ -128,6 +134,37 @@ pub(crate) fn crash_looping_container(pod: &Pod, now: jiff::Timestamp) -> Option
             && pod.meta.deleting.is_none();
         waits || is_recent && (has_failed_again || container.restarts >= RESTART_LOOP_THRESHOLD)
     })
+}
+
+/// How long a container has run if it is ready, or else 0.
+pub(crate) fn ready_seconds(container: &ContainerState, now: jiff::Timestamp) -> i64 {
+    match container.now {
+        Phase::Running { since: Some(since) } if container.ready => {
+            now.duration_since(since).as_secs()
+        }
+        Phase::Running { .. } | Phase::Waiting { .. } | Phase::Ended(_) | Phase::Unknown => 0,
+    }
+}
+
+/// Whether the present run of a container contradicts the log of its last one, and the events of
+/// its probes.
+fn has_recovered(container: &ContainerState, now: jiff::Timestamp) -> bool {
+    let Some(End {
+        started: Some(started),
+        at: Some(ended),
+        exit_code,
+        ..
+    }) = container.last_end
+    else {
+        return false;
+    };
+    let last_run_seconds = ended.duration_since(started).as_secs().max(0);
+    // After such a run, the kubelet resets its back-off, too. But a start proves nothing if the
+    // container was killed, for its memory or by a probe.
+    if last_run_seconds > RECENT_RESTART_SECONDS && (1..128).contains(&exit_code) {
+        return ready_seconds(container, now) > RECOVERY_SECONDS;
+    }
+    ready_seconds(container, now) > 3 * last_run_seconds + RECOVERY_SECONDS
 }
 
 pub(crate) fn last_end(container: &ContainerState) -> Option<&End> {

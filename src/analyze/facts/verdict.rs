@@ -55,6 +55,7 @@ pub(crate) fn describe(
         };
     }
     let alarm = match &replication.leadership {
+        _ if topology.separation.is_some() => None,
         Leadership::Several(primaries) if primaries.len() == 2 => Some("TWO PRIMARIES".to_owned()),
         Leadership::Several(primaries) => Some(format!("{} PRIMARIES", primaries.len())),
         Leadership::None => Some("NO PRIMARY".to_owned()),

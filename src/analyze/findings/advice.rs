@@ -5,8 +5,9 @@ use std::sync::LazyLock;
 
 use itertools::Itertools;
 use serde::Deserialize;
-use strum::VariantArray;
 
+use super::crash::crashing_container;
+use super::cures::{Cure, Troubled};
 use super::storage::claims;
 use super::workload::nodes;
 use super::{evidence, network};
@@ -18,6 +19,7 @@ use crate::model::{
     Remedy, Request, Role, Severity, Subject, Topology, Variant, Verb,
 };
 use crate::{engines, phrase};
+use strum::VariantArray;
 
 /// Findings whose remedies start a member with the data that it had when it went down.
 const KEEP_MEMBER_DOWN: [Code; 8] = [
@@ -126,6 +128,7 @@ struct Choice {
 enum Template {
     Read(Verb, String),
     Change(Named),
+    Cure(Cure),
 }
 
 /// The changes that the tables suggest.
@@ -139,6 +142,7 @@ enum Named {
     Migrate,
     Rebuild,
     Resize,
+    ResetPassword,
     DeletePod,
     OutOfService,
     RetainVolume,
@@ -168,6 +172,7 @@ impl TryFrom<String> for Choice {
             .parse()
             .ok()
             .map(Template::Change)
+            .or_else(|| Cure::parse(command).map(Template::Cure))
             .or_else(|| Verb::VARIANTS.iter().find_map(read));
         let command = Some(
             template
@@ -307,6 +312,10 @@ pub(crate) fn apply<'a>(
         {
             around.add(remedy, finding);
         }
+        around.offer_shell(finding);
+        if let Some(member) = around.troubled() {
+            member.offer_replacement(finding);
+        }
         let may_return =
             |ordinal| role_reset::may_return_as_primary(database, around.set, topology, ordinal);
         if KEEP_MEMBER_DOWN.contains(&code) && around.ordinal.is_some_and(may_return) {
@@ -384,6 +393,24 @@ impl<'s, 'a> Surroundings<'s, 'a> {
             reported: finding.reported(),
             member_id,
         }
+    }
+
+    /// The member of a database that has no other one.
+    fn only_member(&self) -> Option<&'s OrdinalContext<'a>> {
+        if self.replicas != 1 {
+            return None;
+        }
+        self.set.desired_ordinals().next()
+    }
+
+    fn troubled(&self) -> Option<Troubled<'_, 'a>> {
+        Some(Troubled {
+            set: self.set,
+            ordinal: self.ordinal.or_else(|| self.only_member())?,
+            engine: self.engine,
+            topology: self.topology,
+            reported: &self.reported,
+        })
     }
 
     /// Whether the server of the member has reported its role.
@@ -519,6 +546,27 @@ impl<'s, 'a> Surroundings<'s, 'a> {
         }
     }
 
+    /// The cause of a crash that no table knows may be in the files of the member.
+    fn offer_shell(&self, finding: &mut Finding) {
+        let is_unexplained = finding.code == Code::PodRestarting
+            && matches!(finding.form, Form::Symptom)
+            && finding.options.is_empty();
+        let has_pvc = self.ordinal.is_some_and(|own| !own.claims.is_empty());
+        if !is_unexplained || !has_pvc {
+            return;
+        }
+
+        let shell = self
+            .troubled()
+            .and_then(|member| member.command(&Cure::Shell));
+        if shell.is_some() {
+            finding.options = vec![
+                Remedy::new("find the reason in the log", finding.next.take()),
+                Remedy::new("if its files are the reason, repair them in a shell", shell),
+            ];
+        }
+    }
+
     /// Builds an option; `None` if it does not apply to these objects.
     fn remedy(&self, choice: &Choice) -> Option<Remedy> {
         let command = match &choice.command {
@@ -526,6 +574,7 @@ impl<'s, 'a> Surroundings<'s, 'a> {
             Some(Template::Read(verb, rest)) => {
                 Some(Call::Read(*verb, self.fill(rest, checked)?).into())
             }
+            Some(Template::Cure(cure)) => Some(self.troubled()?.command(cure)?),
             Some(Template::Change(Named::Rebuild)) if !self.may_rebuild() => None,
             Some(Template::Change(name)) => Some(self.command(*name)?),
         };
@@ -564,6 +613,7 @@ impl<'s, 'a> Surroundings<'s, 'a> {
             Named::Migrate => set.plugin(Request::Migrate(pod()?)),
             Named::Rebuild => set.plugin(Request::Rebuild(pod()?)),
             Named::Resize => self.resize_command()?,
+            Named::ResetPassword => self.reset_command()?,
             Named::DeletePod => set.change(Change::DeletePod(pod()?)),
             Named::OutOfService => set.change(Change::MarkOutOfService(self.subject.name().into())),
             Named::RetainVolume => {
@@ -630,6 +680,23 @@ impl<'s, 'a> Surroundings<'s, 'a> {
             .or(claims.first())
     }
 
+    /// The reset of the password of a superuser who cannot log in. An error in a log alone may be
+    /// about another user or another server.
+    fn reset_command(&self) -> Option<Command> {
+        engines::by_name(self.engine)?.clients.reset_while_stopped?;
+        let member = self.topology.member(&self.ordinal?.name)?;
+        let is_locked_out = member.rejects_login || self.reported.contains(evidence::PROBE_FAILED);
+        if self.responds() || !is_locked_out {
+            return None;
+        }
+        Some(self.set.plugin(Request::Debug {
+            pod: member.pod.clone(),
+            image: None,
+            copy: false,
+            command: vec![crate::engine::clients::RESET_PASSWORD.to_owned()],
+        }))
+    }
+
     /// The command that makes the volume larger by half.
     fn resize_command(&self) -> Option<Command> {
         // Another disk is the full one if this volume is half empty, and does not grow.
@@ -642,6 +709,13 @@ impl<'s, 'a> Surroundings<'s, 'a> {
             .claim
             .filter(|claim| claim.requested_bytes <= claim.capacity_bytes)?
             .capacity_bytes?;
+        // The kubelet measures once a minute, so it may still report the size before an expansion.
+        if pvc
+            .usage
+            .is_some_and(|usage| usage.capacity_bytes < capacity / 10 * 7)
+        {
+            return None;
+        }
         let others = self
             .set
             .desired_ordinals()
@@ -672,7 +746,7 @@ impl<'s, 'a> Surroundings<'s, 'a> {
                     })?
                     .0
             }
-            "crashed" => state::crash_looping_container(self.ordinal?.pod?, set.index.now())?
+            "crashed" => crashing_container(set.index, self.ordinal?.pod?)?
                 .name
                 .to_string(),
             "pvc" => pvc()?.name.to_string(),
@@ -696,6 +770,12 @@ impl<'s, 'a> Surroundings<'s, 'a> {
                 .filter(|ordinal| self.has_other_copy(ordinal))?
                 .name
                 .to_string(),
+            "only" => self.only_member()?.name.to_string(),
+            "image" => {
+                let image = &self.troubled()?.earlier_image()?.image;
+                // The digest would hide the tag.
+                image.split('@').next()?.to_owned()
+            }
             "primary" => self.primary()?.to_string(),
             "older" => {
                 let seconds = workload
@@ -821,15 +901,15 @@ fn next_placeholder(text: &str) -> Option<(&str, &str, &str)> {
 mod tests {
     use super::*;
 
-    const WORDS: &str = "name ns set database pod logs crashed pvc pv node pinned unpinned replica \
-                         primary older alive rejecting corrected held original waited patience \
-                         memory unresolved linked most id";
+    const WORDS: &str = "name ns set only image database pod logs crashed pvc pv node pinned \
+                         unpinned replica primary older alive rejecting corrected held original \
+                         waited patience memory unresolved linked most id";
 
     /// The texts of an option in which words are replaced.
     fn templates(choice: &Choice) -> Vec<&str> {
         match &choice.command {
             Some(Template::Read(_, rest)) => vec![&choice.action, rest],
-            Some(Template::Change(_)) | None => vec![&choice.action],
+            Some(Template::Change(_) | Template::Cure(_)) | None => vec![&choice.action],
         }
     }
 
@@ -908,7 +988,9 @@ mod tests {
                 option.command,
                 Some(Template::Change(name)) if !matches!(name, Named::Rebuild)
             );
-            next_placeholder(&known).is_none() && !needs_command
+            next_placeholder(&known).is_none()
+                && !needs_command
+                && !matches!(option.command, Some(Template::Cure(_)))
         };
         let has_remedy = |code: &&Code| {
             let mut rows = REMEDIES.iter().filter(|row| {

@@ -210,6 +210,13 @@ impl<'s, 'a> Causes<'s, 'a> {
     }
 
     fn direct(&self, finding: &Finding) -> Explanation<'s> {
+        if matches!(
+            finding.code,
+            Code::PodRestarting | Code::PodNotReady | Code::ProbeFailed | Code::VolumeNotAttached
+        ) && let Some(shared) = self.any(&[Code::DataDirectoryShared])
+        {
+            return Some(vec![shared]);
+        }
         let nearest = match self.database.ordinal_about(&finding.subject) {
             Some((set, ordinal)) => self.of_ordinal(finding, set, ordinal),
             None => self.of_database(finding),
@@ -347,7 +354,7 @@ impl<'s, 'a> Causes<'s, 'a> {
                 .or_else(|| pod(MEMBER))
                 .or_else(|| pod(REPLICATION))
                 .or_else(|| self.unavailability())
-                .or_else(|| pod(&[Code::PersistenceFails]))
+                .or_else(|| pod(&[Code::PersistenceFails, Code::PasswordRejected]))
                 .or_else(|| self.any(&[Code::ScaledAway]))
                 .or_else(|| pod(&[Code::ReplicaDisconnected])),
             Code::PodNotReady if matches!(ordinal.state, PodState::Failed(_)) => {
@@ -391,10 +398,7 @@ impl<'s, 'a> Causes<'s, 'a> {
             {
                 node_down()
             }
-            Code::ProbeFailed
-            | Code::PodWithoutMember
-            | Code::NameMissing
-            | Code::PersistenceFails => stopped()
+            Code::ProbeFailed | Code::PodWithoutMember | Code::NameMissing => stopped()
                 .or_else(suspect)
                 .or_else(|| self.lost_data().filter(|_| finding.logged().is_empty()))
                 .or_else(|| pod(&[Code::SeparateCluster]))

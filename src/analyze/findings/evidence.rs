@@ -2,6 +2,7 @@
 
 use itertools::Itertools;
 
+use super::crash::crashing_container;
 use super::log::{Level, Log, unverified_error};
 use crate::analyze::facts::context::{DatabaseContext, OrdinalContext, SetContext};
 use crate::analyze::facts::index::Index;
@@ -38,7 +39,12 @@ pub(crate) fn witnesses<'s, 'a>(
         finding.code,
         Code::UnfinishedRun | Code::RunLeftover | Code::MemberFenced
     );
-    if !finding.is_acute() || is_about_run {
+    // The servers take these states for normal, so their logs are about something else.
+    let is_unnoticed = matches!(
+        finding.code,
+        Code::IndependentServers | Code::DataDirectoryShared
+    );
+    if !finding.is_acute() || is_about_run || is_unnoticed {
         return Vec::new();
     }
     let is_about_all = matches!(finding.subject, Subject::Database(_) | Subject::Set(_));
@@ -65,7 +71,7 @@ pub(crate) fn container<'a>(
         pod.runs(&one.name) || matches!(&one.now, Phase::Ended(end) if end.exit_code != 0)
     };
     let started = pod.container_states.iter().filter(has_log);
-    state::crash_looping_container(pod, set.index.now())
+    crashing_container(set.index, pod)
         .or_else(|| started.min_by_key(|one| (one.ready, Some(&one.name) != server.as_ref())))
 }
 
@@ -217,7 +223,7 @@ pub(crate) fn killing_probe<'a>(
 
 /// Whether a container keeps ending by itself, so that the end of its log has the reason.
 pub(crate) fn has_exited<'a>(index: &Index<'a>, pod: &'a Pod, container: &ContainerState) -> bool {
-    (state::crash_looping_container(pod, index.now()).is_some() || !pod.runs(&container.name))
+    (crashing_container(index, pod).is_some() || !pod.runs(&container.name))
         && state::last_end(container).is_some_and(|end| end.reason != "OOMKilled")
         && killing_probe(index, pod, container).is_none()
 }

@@ -77,7 +77,9 @@ fn consequence(
         .any(|ordinal| !ordinal.claims.is_empty());
     match gap.resource {
         // CSINodes and the details of failed nodes only decide whether a migration is possible.
+        // Deployments are other databases.
         Resource::StatefulSets
+        | Resource::Deployments
         | Resource::CsiNodes
         | Resource::Heartbeats
         | Resource::StrandedPods => None,

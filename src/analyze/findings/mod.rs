@@ -9,13 +9,16 @@ use super::facts::leadership::ReplicationState;
 use super::{Criteria, names};
 use crate::model::{Code, Finding, Severity, Subject, Topology};
 use database::{
-    configuration, connections, empty_primary, poolers, replication, responses, scaled_away, writes,
+    clients, configuration, connections, dead_routes, empty_primary, loopback, poolers,
+    replication, responses, scaled_away, separation, unsaved, writes,
 };
-use storage::{attachments, claims, locations, orphans, policies, usage, volumes};
+use storage::{attachments, claims, locations, older_data, orphans, policies, usage, volumes};
 use workload::{nodes, ordinals, pdbs, placement, pods, rollout, services};
 
 mod authorship;
 pub(super) mod causes;
+pub(super) mod crash;
+mod cures;
 pub(super) mod database;
 pub(super) mod evidence;
 mod gaps;
@@ -23,7 +26,8 @@ mod log;
 mod network;
 pub(super) mod pause;
 pub(super) mod runs;
-mod storage;
+pub(super) mod storage;
+mod template;
 mod workload;
 
 /// Applies all rules to one StatefulSet. Some of them look at the findings of earlier ones.
@@ -56,6 +60,7 @@ pub(super) fn find<'a>(
     pods::find(context, engine, &mut findings);
     policies::find(context, &mut findings);
     policies::find_data_without_claim(database, context, recognised, topology, &mut findings);
+    older_data::find(context, engine, topology, &mut findings);
     services::find(context, topology, &mut findings);
     pdbs::find(context, &mut findings);
     pdbs::find_controllers(context, topology, &mut findings);
@@ -67,7 +72,11 @@ pub(super) fn find<'a>(
     writes::find(database, context, engine, topology, &mut findings);
     configuration::find(context, topology, &mut findings);
     connections::find(context, topology, &mut findings);
+    clients::find(context, engine, topology, &mut findings);
+    dead_routes::find(database, context, topology, &mut findings);
+    loopback::find(context, engine, &mut findings);
     poolers::find(database, context, topology, &mut findings);
+    separation::find(context, engine, topology, &mut findings);
     runs::find(database, context, topology, &mut findings);
     responses::find_idle(context, topology, &mut findings);
     gaps::find(context, recognised, &mut findings);
@@ -75,6 +84,8 @@ pub(super) fn find<'a>(
         evidence::quote(database, engine, finding);
     }
     advice::apply(database, context, engine, topology, &mut findings);
+    unsaved::protect(context, engine, &mut findings);
+    clients::add_cures(context, engine, topology, &mut findings);
     findings.extend(network::find(database, engine, topology, &findings));
     findings
 }
@@ -85,7 +96,12 @@ pub(super) fn rank(is_cause: bool, severity: Severity, code: Code, subject: &Sub
     // data.
     let can_wait = !matches!(
         code,
-        Code::StalePrimary | Code::FormerPrimary | Code::PrimaryRestartsEmpty | Code::ScaledAway
+        Code::DataDirectoryShared
+            | Code::StalePrimary
+            | Code::FormerPrimary
+            | Code::PrimaryRestartsEmpty
+            | Code::PersistenceFails
+            | Code::ScaledAway
     );
     // A resize continues only while all members run.
     let urgency = (

@@ -13,7 +13,7 @@ use crate::model::{
 use crate::{engines, phrase};
 
 /// The containers that service meshes inject.
-const PROXIES: [&str; 5] = [
+pub(super) const PROXIES: [&str; 5] = [
     "istio-proxy",
     "linkerd-proxy",
     "kuma-sidecar",

@@ -105,6 +105,42 @@ pub(super) fn find(
     )
 }
 
+/// The finding for writes that are down while `debug` holds a member.
+pub(super) fn find_for_debug(
+    database: &DatabaseContext<'_>,
+    topology: &Topology,
+    sets: &[Facts],
+    run: &UnfinishedRun,
+    member: &PodName,
+) -> Option<Finding> {
+    if writes(database, topology, sets, None) != Writes::Down {
+        return None;
+    }
+    let set = database
+        .sets
+        .iter()
+        .find(|set| set.workload.meta.uid == run.workload)?;
+    let alarm = Writes::Down.alarm()?;
+    let finding = Finding::sentence(Severity::Critical, Code::WritesDown, set.workload, alarm)
+        .evidence(&run.summary);
+    if run.state == RunState::Running {
+        return Some(finding.why(format!(
+            "{member} is stopped for `debug`, and starts when that has ended"
+        )));
+    }
+
+    let request = if run.state == RunState::NeedsUndo {
+        Request::Undo(set.workload.name())
+    } else {
+        Request::Resume(set.workload.name())
+    };
+    let why = format!(
+        "`debug` was interrupted, and {member} stays down until `{}`",
+        request.name()
+    );
+    Some(finding.why(why).next(set.plugin(request)))
+}
+
 /// Adds the finding of [`find`] as the cause of the other problems. Their advice would work against
 /// the run.
 pub(super) fn add_as_cause(

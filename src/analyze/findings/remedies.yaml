@@ -62,8 +62,31 @@
   options:
     - free space on the node, or move {pod} to another one => MIGRATE
 - codes: [volume-full]
+  variant: binary-logs
   options:
-    - expand the volumes => RESIZE; they cannot shrink again
+    - &expand expand the volumes => RESIZE; they cannot shrink again
+    - if no backup or outside replica needs the binary logs of {only}, purge them; a server that hangs needs space first => CLIENT -e 'PURGE BINARY LOGS BEFORE NOW()'
+    - set or lower `binlog_expire_logs_seconds` in the configuration, or the volume fills again; do not delete the files
+- codes: [volume-full]
+  variant: relay-logs
+  options:
+    - *expand
+    - let the replica apply them, and set `relay_log_space_limit`; do not delete the files
+- codes: [volume-full]
+  variant: wal
+  options:
+    - *expand
+    - look for a slot or a failing archive that retains WAL => CLIENT -x -c 'TABLE pg_replication_slots' -c 'TABLE pg_stat_archiver'
+    - otherwise lower `max_wal_size` and `wal_keep_size`; never delete WAL files
+- codes: [volume-full]
+  variant: append-only
+  options:
+    - *expand
+    - with space for a copy of the data, compact them => CLIENT --raw BGREWRITEAOF
+    - set `auto-aof-rewrite-percentage`, or the volume fills again
+- codes: [volume-full]
+  options:
+    - *expand
     - free space with the commands of the database; do not delete its files
 - codes: [volume-node-gone, volume-node-not-ready, volume-node-cordoned, volume-node-tainted]
   options:
@@ -76,12 +99,16 @@
   options:
     - set persistentVolumeClaimRetentionPolicy to Retain, unless the data can be created again
 - codes: [data-without-pvc]
+  engines: [postgres]
+  options:
+    - stop the clients, then dump {only} and restore it on a PVC of 8Gi => RELOAD; later writes and settings are lost; update the manifest
+- codes: [data-without-pvc]
   options:
     - save the data, then create the StatefulSet again with a volumeClaimTemplate at the data directory
     - if all pods were replaced already, restore a backup
-- codes: [data-replaced]
+- codes: [data-replaced, pvc-unused]
   options:
-    - stop the clients, dump the new data, and look for the old data on the volume; do not delete the PVC
+    - look for the old data on the volume; do not delete the PVC
 - codes: [volumes-in-one-zone, node-shared, zone-shared]
   options:
     - move members elsewhere with `migrate`, and require anti-affinity in the template
@@ -118,6 +145,9 @@
 
 # Roles and replication
 
+- codes: [independent-servers, data-directory-shared]
+  options:
+    - if you need only one server, dump each, and scale down to 1
 - codes: [separate-cluster]
   options:
     - find out which cluster has the data that clients need; save the writes of the other one, then let its members join with empty data
@@ -177,7 +207,7 @@
     - do not restart it before it has saved its data
 - codes: [primary-read-only]
   options:
-    - unless that is intended, run `ALTER SYSTEM RESET default_transaction_read_only` there, then reload
+    - unless that is intended, reset `default_transaction_read_only` wherever it is set, then reload
 - codes: [archiving-fails]
   options:
     - repair the target or the credentials of `archive_command`; do not delete WAL files
@@ -187,12 +217,28 @@
 - codes: [archive-gap]
   options:
     - take a base backup, then run `ALTER DATABASE postgres RESET kubectl_stateful.archive_gap` on the primary
+- codes: [password-rejected]
+  options:
+    - put the password of the clients into the Secret; the pod gets it with its next restart
+- codes: [memory-exhausted]
+  options:
+    - delete data, or raise the limit
+- codes: [wraparound-near]
+  options:
+    - vacuum all databases
+- codes: [collation-changed]
+  options:
+    - rebuild the indexes, or return to the previous image
 - codes: [connections-exhausted]
   options:
     - find the clients that keep connections open; add a pooler, or raise the limit
+- codes: [replay-paused]
+  engines: [postgres, patroni, citus]
+  options:
+    - unless this is intended, resume replay => CLIENT -c 'SELECT pg_wal_replay_resume()'
 - codes: [replay-paused, replay-delayed]
   options:
-    - "unless this is intended, resume replay or remove the delay (PostgreSQL: `SELECT pg_wal_replay_resume()`)"
+    - unless this is intended, resume replay or remove the delay
 - codes: [sync-standby-missing, min-replicas-unmet, semi-sync-off]
   options:
     - bring the replicas back; with a lower limit, a failover can lose acknowledged writes
@@ -201,7 +247,7 @@
     - apply any transactions that you need from it on the primary, then re-clone it => REBUILD; skipping transactions keeps the data different
 - codes: [replica-incomplete]
   options:
-    - re-clone it from a dump or a backup of the primary, and give it a server_id that no member has had
+    - unless it is still catching up, re-clone it => REBUILD
 - codes: [replica-writable]
   options:
     - set `super_read_only` (MariaDB `read_only`) to ON, also in its configuration
@@ -240,7 +286,8 @@
     - wait for it, or cancel it with `patronictl flush`
 - codes: [prepared-transactions]
   options:
-    - look them up in `pg_prepared_xacts`; ask their application whether to commit or roll back
+    - look them up => CLIENT -c 'TABLE pg_prepared_xacts'
+    - ask their application whether to commit or roll back
 - codes: [sentinel-quorum]
   options:
     - bring the sentinels back; if some no longer exist, run `SENTINEL RESET` on one sentinel at a time
@@ -305,7 +352,7 @@
   texts: [no response within]
   options:
     - find the reason in the log of the database => logs {pod} -c {logs} -n {ns} --tail 50
-    - if it is only slow, pass `--probe-timeout 30s`
+    - if it is only slow, use a longer `--probe-timeout`
 - codes: [pod-without-member, member-down, member-not-serving, probe-failed]
   options:
     - find the reason in the log of the database => logs {pod} -c {logs} -n {ns} --tail 50

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::pause;
+use super::storage::saved;
 use super::workload::nodes;
 use crate::analyze::facts::context::{ClaimContext, DatabaseContext, OrdinalContext, SetContext};
 use crate::analyze::facts::{Facts, state};
@@ -82,6 +83,11 @@ pub(crate) fn attribute(database: &DatabaseContext<'_>, topology: &Topology, set
 
     if let Some(outage) = pause::find(database, topology, sets, run) {
         pause::add_as_cause(database, sets, run, outage);
+    } else if let Some(member) = stopped_for_debug(database, run) {
+        match pause::find_for_debug(database, topology, sets, run, member) {
+            Some(outage) => pause::add_as_cause(database, sets, run, outage),
+            None => attribute_to_running(database, run, sets),
+        }
     } else if run.yields_to_failover && needs_failover {
         pause::put_failover_first(sets);
     } else if run.state == RunState::Running {
@@ -125,6 +131,7 @@ pub(super) fn is_planned(
         run.members.contains(&member.name) && !is_broken
     };
     OF_RUNS.contains(&finding.code)
+        || stopped_for_debug(database, run).is_some_and(|member| finding.subject.is_pod(member))
         || run.moves_primary
             && (OF_PROMOTIONS.contains(&finding.code)
                 || finding.variant == Some(Variant::OtherTimeline))
@@ -184,6 +191,10 @@ pub(crate) fn find(
         findings.push(match run.state {
             RunState::Running => finding(Severity::Note, Code::UnfinishedRun, "is being changed"),
             RunState::NeedsResume => stopped(Request::Resume(set())),
+            RunState::NeedsUndo if run.may_resume => stopped(Request::Undo(set())).option(
+                "or complete the run",
+                context.plugin(Request::Resume(set())),
+            ),
             RunState::NeedsUndo => stopped(Request::Undo(set())),
             RunState::NeedsOverride { command } => finding(
                 Severity::Critical,
@@ -237,8 +248,19 @@ pub(crate) fn find(
     {
         find_holds(context, topology, &states, findings);
         find_copies(context, findings);
+        saved::find(context, findings);
         find_stale_volumes(context, findings);
     }
+}
+
+/// The member that is down for the shell of `debug`, with or without a connection to that.
+fn stopped_for_debug<'r>(
+    database: &DatabaseContext<'_>,
+    run: &'r UnfinishedRun,
+) -> Option<&'r PodName> {
+    let member = run.debugged.as_ref()?;
+    let pod = database.ordinal_of(member)?.pod?;
+    pod.blocks_successor().then_some(member)
 }
 
 /// A member that a run has stopped, and holds.

@@ -14,6 +14,7 @@
 #   options   "ACTION", "ACTION => COMMAND" or "ACTION => COMMAND; REMARK". The remark is left out if `advise` withholds the command.
 #             A command that only reads is written out, without "kubectl". One that changes something has a name (`Named`), such as
 #             FAILOVER or DELETE_POD, and its condition in the action.
+#             Repairs in place (`Cure`) are written like "DEBUG postgres-lock", with a script of repairs.yaml.
 #
 # A row does not match if none of its options applies.
 # {word} is replaced (`Surroundings::value`). An option with a word that has no value is omitted; a row with such a word in `why` does not match.
@@ -147,7 +148,7 @@
   critical: true
   options:
     - restore the disk from a snapshot, and create the PV again with its ID => get pv {pv} -o yaml
-    - or start {replica} empty, and resync it from the other members
+    - or start {replica} empty, and resync it from the other members => REBUILD
 - codes: [pod-pending]
   texts: [multi-attach error, already attached, volumeinuse, is still being used]
   cause: waits for a volume that is still attached to another node
@@ -192,6 +193,12 @@
   options:
     - delete the pod, and the new one gets the current template => DELETE_POD; its PVCs are kept
 - codes: [pod-pending, pod-not-ready]
+  texts: [imagepullbackoff, errimagepull]
+  cause: cannot pull {its} image
+  why: Bitnami has moved old tags to bitnamilegacy, which gets no updates
+  options:
+    - if the node reaches the registry, use that, then run `status` again => LEGACY_IMAGES; change the manifest, too
+- codes: [pod-pending, pod-not-ready]
   texts: [imagepullbackoff, errimagepull, invalidimagename, errimageneverpull]
   cause: cannot pull {its} image
   why: other members may fail in the same way when they restart
@@ -212,6 +219,12 @@
   cause: was evicted by the kubelet
   options:
     - set requests and limits for the resource that ran out, or free it on the node => describe pod {pod} -n {ns}
+- codes: [pod-restarting, pod-not-ready]
+  texts: [oomkilled]
+  cause: runs out of memory
+  why: the container exceeded its memory limit of {memory}
+  options:
+    - raise the limit, then run `status` again => MORE_MEMORY; change the manifest, too
 - codes: [pod-restarting, pod-not-ready]
   texts: [oomkilled]
   cause: runs out of memory
@@ -246,6 +259,7 @@
   options:
     - expand the volumes, if one of them is the full disk => RESIZE; they cannot shrink again
     - find the full disk in the log => logs {pod} -c {crashed} -n {ns} --previous
+    - see what fills the volume of {only} => DEBUG usage
     - free space, or move the data to a larger disk
 - texts: [read-only file system]
   when: [outside-claims]
@@ -269,10 +283,29 @@
 - texts: [lost+found]
   cause: finds lost+found in {its} data directory
   options:
+    - remove it if it is empty; a check of the file system may create it again => DEBUG lost-found
     - put the data into a subdirectory of the volume (subPath, PGDATA); move existing data there first
 
 # Credentials
 
+- engines: [postgres]
+  codes: [probe-failed]
+  texts: ['fatal: role "']
+  unless: [only-logged]
+  cause: has a user that the database rejects
+  critical: true
+  why: PostgreSQL creates the user of its pod only when it is initialised
+  options:
+    - set POSTGRES_USER in the pod template to the superuser that created the data, and put its password into the Secret
+- engines: [redis]
+  codes: [pod-not-ready, probe-failed]
+  texts: [wrongpass, authentication failed]
+  cause: has a password that the database rejects
+  why: Redis reads its password only when it starts
+  unless: [only-logged]
+  options:
+    - if you know the previous password of {rejecting}, type it to add that of the pod => CLIENT reset-password
+    - or restart {rejecting}, which loses the data that it does not save => RESTART; it first lists the risks, and their override
 - texts: &passwords
     - password authentication failed
     - access denied for user
@@ -287,6 +320,7 @@
   unless: [only-logged]
   common: true
   options:
+    - &reset unless clients have a newer password, set that of the pod => RESET_PASSWORD; the member restarts, and keeps its data
     - put the old password into the Secret, or set the new one in the database
     - if both have the new one, use `restart` on {rejecting}, whose variables have the old one
     - or, only if the old data is not needed, reinstall with a new PVC
@@ -294,9 +328,10 @@
   when: [new-volume, restarted]
   unless: [only-logged, others-serve]
   cause: has a password that the database rejects
-  why: it has restarted on a new volume; if that interrupted its initialisation, the password was never set
+  why: its Secret has changed, or a restart interrupted its initialisation and the password was never set
   common: true
   options:
+    - *reset
     - if it has never served, give its probes more time, and start again with a new PVC
 - texts: *passwords
   cause: has a password that the database rejects
@@ -304,6 +339,7 @@
   unless: [only-logged]
   common: true
   options:
+    - *reset
     - put the previous password into the Secret, or set the new one in the database
     - if both have the new one, use `restart` on {rejecting}, whose variables have the old one
 - codes: [probe-failed]
@@ -362,15 +398,52 @@
   texts: [database files are incompatible with server]
   cause: has data of another version of the database
   options: &version
-    - return to the previous image, then follow the upgrade procedure of the database; do not delete the PVC => rollout history statefulset/{set} -n {ns}
+    - if the template has the previous image again, replace the pod => ROLLOUT
+    - return to the revision with {image} => ROLLBACK
+    - with the previous image, follow the upgrade procedure of the database; do not delete the PVC => rollout history statefulset/{set} -n {ns}
 - engines: *postgres
-  texts: [could not locate a valid checkpoint record, invalid primary checkpoint record, could not locate required checkpoint, incorrect checksum in control file]
+  texts: [could not locate required checkpoint, incorrect checksum in control file, 'global/pg_control": no such file']
   cause: has damaged data files
   critical: true
   options: &damaged
-    - take a snapshot of the volume before any repair => describe pv {pv}
-    - if the other members have all data, re-clone {replica} from them => REBUILD
-    - or restore a backup; repair tools discard data
+    - &reclone if the other members have all data, re-clone {replica} from them => REBUILD
+    - &failover if it was the primary, continue with the data of a replica => FAILOVER
+    - &backup restore a backup if no member has the data; repair tools discard data
+    - or copy the volume, and repair its files in a shell => SHELL
+- engines: *postgres
+  texts: [could not locate a valid checkpoint record, invalid primary checkpoint record]
+  cause: has damaged data files
+  critical: true
+  options:
+    - *reclone
+    - *failover
+    - *backup
+    - "without a backup or a replica, reset the WAL: transactions since the last checkpoint are LOST or half applied, so dump and restore afterwards => SALVAGE postgres-wal; `undo` returns to the copy"
+- engines: *postgres
+  texts: [replication checkpoint has wrong magic, replication slot checkpoint has wrong checksum]
+  cause: has a damaged replorigin_checkpoint file
+  critical: true
+  options:
+    - *reclone
+    - "delete it: tables are kept, but logical subscriptions may apply changes twice => DEBUG postgres-origins"
+- engines: *postgres
+  texts: [auto.conf" contains errors]
+  unless: [only-logged]
+  cause: has an invalid setting in postgresql.auto.conf
+  options:
+    - start {only} without any setting of ALTER SYSTEM; they stay in postgresql.auto.conf.bad => DEBUG postgres-settings
+    - find the setting in the log => logs {pod} -c {logs} -n {ns} --previous
+    - correct its line in a shell => SHELL
+- engines: *postgres
+  # The log has two spaces, its excerpt one.
+  texts: ['fatal:  could not access file', 'fatal: could not access file']
+  when: [restarted]
+  unless: [only-logged]
+  cause: preloads a library that {its} image lacks
+  options:
+    - if the image has changed just now, return to the revision with {image} => ROLLBACK
+    - if ALTER SYSTEM has set shared_preload_libraries, remove that setting, with all its libraries => DEBUG postgres-libraries
+    - otherwise correct the setting in the arguments or the configuration file
 - engines: *postgres
   texts: [has already been removed]
   cause: needs WAL that the primary has removed
@@ -394,7 +467,25 @@
   texts: [insufficient parameter settings, is a lower setting than on the]
   cause: has a lower limit in {its} configuration than the primary
   options:
-    - raise the setting on the standby to the value of the primary
+    - if the new template corrects this, replace the pod => ROLLOUT
+    - raise the setting on its volume to the value of the primary => DEBUG postgres-limit
+    - raise it in the template if an argument sets it there, and for new replicas
+- engines: *postgres
+  texts: [has invalid permissions, has group or world access]
+  unless: [file-share]
+  cause: rejects the permissions of {its} data directory
+  options:
+    - if the new template corrects this, replace the pod => ROLLOUT
+    - keep fsGroup from changing the mode at each mount, and correct it on {only} => CHMOD postgres-mode; add the policy to the manifest, too
+    - "or give it mode 0700 in an init container"
+- engines: *postgres
+  texts: [has wrong ownership]
+  unless: [file-share]
+  cause: does not own {its} data directory
+  options:
+    - if the new template corrects this, replace the pod => ROLLOUT
+    - &chown if the volume has data of another user, give it to the user of {only} => CHOWN; its helper pods run as root
+    - set runAsUser to the owner of the files, or change their owner in an init container
 - engines: *postgres
   texts: [has invalid permissions, has wrong ownership, has group or world access]
   cause: rejects the permissions of {its} data directory
@@ -402,16 +493,39 @@
     - "give it to runAsUser with mode 0700 in an init container, and set `fsGroupChangePolicy: OnRootMismatch`"
     - on NFS, correct the user mapping of the export instead
 - engines: *postgres
-  texts: [postmaster.pid" is empty, bogus data in lock file]
+  texts: [postmaster.pid" is empty, bogus data in lock file "postmaster.pid]
   cause: has a damaged lock file
-  options:
-    - only if no other pod mounts the volume, delete postmaster.pid in the data directory
-- texts: [too many clients, remaining connection slots, too many connections, max number of clients]
+  options: &lock
+    - only if no other pod mounts the volume, delete postmaster.pid; no data is lost => DEBUG postgres-lock
+    - see which pods use the volume => describe pvc {pvc} -n {ns}
+- engines: *postgres
+  texts: [postmaster.pid" already exists]
+  cause: finds the lock file of another server, or of an earlier one
+  options: *lock
+- engines: *postgres
+  texts: [too many clients, remaining connection slots]
   unless: [serves]
   cause: has no free connections
   codes: [pod-not-ready, probe-failed]
+  critical: true
   options:
-    - find the clients that keep connections open; add a pooler, or raise the limit
+    - for now, end the idle sessions; their clients must reconnect => CLIENT end-idle-sessions
+    - &more-connections if the clients need more, raise max_connections, which restarts {only} => MORE_CONNECTIONS; change the manifest, too
+    - &find-clients find the clients that keep connections open; add a pooler, or raise the limit
+- texts: [too many clients, too many connections, max number of clients]
+  unless: [serves]
+  cause: has no free connections
+  codes: [pod-not-ready, probe-failed]
+  critical: true
+  options: &connections
+    - *find-clients
+    - *more-connections
+    - if no client can be stopped, restart {rejecting} => RESTART; it first lists the risks, and their override
+- texts: [too many clients, remaining connection slots, too many connections, max number of clients] # an Event alone is not critical
+  unless: [serves]
+  cause: has no free connections
+  codes: [pod-not-ready]
+  options: *connections
 - texts: &uninitialised [superuser password is not specified, password option is not specified, environment variable is empty or not set]
   when: [new-volume]
   cause: has no password for {its} initialisation
@@ -444,14 +558,36 @@
   cause: has data of another version of the database
   options: *version
 - engines: *mysql
-  texts: [database page corruption, missing file_checkpoint, missing mlog_checkpoint, bad magic header in tc log]
+  texts: [database page corruption, missing file_checkpoint, missing mlog_checkpoint]
   cause: has damaged data files
   critical: true
-  options: *damaged
+  options:
+    - *reclone
+    - *failover
+    - *backup
+    - "or start the server in a shell with --innodb-force-recovery=1, raise that until it runs, and dump the data; from 4 on, it may destroy data => SHELL"
+- engines: *mysql
+  texts: [bad magic header in tc log]
+  cause: has a damaged tc.log
+  critical: true
+  options:
+    - *reclone
+    - *failover
+    - "delete tc.log: only the outcome of transactions that were being committed is lost => SALVAGE mariadb-coordinator"
+    - *backup
 - texts: [unable to lock ./ibdata1, can't lock aria control file, unable to lock the lock file, failed to obtain node locks, failed to acquire lock on file]
   cause: finds {its} data directory locked by another process
   options:
     - find the other pod or the old node that uses the volume; do not delete the lock while it runs => describe pvc {pvc} -n {ns}
+- engines: *mysql
+  texts: [aria recovery failed, not a valid aria control file, size of control file is smaller than expected]
+  cause: cannot use {its} Aria log
+  critical: true
+  options:
+    - *reclone
+    - *failover
+    - "delete the Aria log: InnoDB tables are kept, but the last changes of Aria tables, such as accounts, may be lost => SALVAGE mariadb-aria"
+    - *backup
 
 # Redis
 
@@ -460,13 +596,30 @@
   cause: has data of another version of the database
   options: *version
 - engines: [redis]
-  texts: [bad file format reading the append only file, unexpected end of file reading the append only, short read or oom loading db, wrong rdb checksum, corrupted cluster config file]
+  texts: [bad file format reading the append only file, unexpected end of file reading the append only]
   cause: has damaged data files
   critical: true
   options:
-    - start {replica} empty, and resync it from the master => REBUILD
-    - "if it was the master, first save the data of a replica or promote it: replicas resync from the repaired file"
-    - copy the file, then repair it (`redis-check-aof --fix`), which discards everything after the damage
+    - &resync start {replica} empty, and resync it from the master => REBUILD
+    - *failover
+    - "without a replica, cut the append-only file: all writes after the damage are LOST => SALVAGE redis-aof; `undo` returns to the copy"
+    - *backup
+- engines: [redis]
+  texts: [short read or oom loading db, wrong rdb checksum]
+  cause: has damaged data files
+  critical: true
+  options:
+    - *resync
+    - *failover
+    - no tool repairs an RDB file; examine it with `redis-check-rdb`, or replace it with a backup => SHELL
+    - only if the data is a cache, start {only} EMPTY => SALVAGE redis-rdb
+- engines: [redis]
+  texts: [corrupted cluster config file]
+  cause: has damaged data files
+  critical: true
+  options:
+    - *resync
+    - or remove the damaged line from nodes.conf in a shell => SHELL
 
 # MongoDB
 
@@ -479,7 +632,10 @@
   texts: [wt_try_salvage, wt_panic, wiredtiger metadata corruption]
   cause: has damaged data files
   critical: true
-  options: *damaged
+  options:
+    - *reclone
+    - *backup
+    - "without a backup, repair {only}: documents that cannot be read are LOST => SALVAGE mongodb; `undo` returns to the copy"
 - texts: [requires a cpu with avx, illegal instruction, exec format error, cpu does not support x86-64]
   cause: has an image that the CPU of {its} node cannot run
   options:
@@ -502,7 +658,8 @@
   cause: has damaged data files
   critical: true
   options:
-    - move the damaged file away, start the node, and run `nodetool repair`
+    - move the damaged file away in a shell; its data is lost on this node => SHELL
+    - when the node runs without that file, run `nodetool repair`
 - engines: [cassandra]
   texts: [unable to gossip with any, seed provider lists no seeds]
   cause: cannot reach a seed
@@ -628,6 +785,7 @@
   unless: [only-logged]
   cause: runs a program that {its} image does not have
   options:
+    - if the image has changed just now, return to the revision with {image} => ROLLBACK
     - change that probe or command in the template, or return to an image that has it => rollout history statefulset/{set} -n {ns}
 - texts: [outofmemoryerror, cannot allocate memory, out of memory]
   cause: runs out of memory
@@ -662,6 +820,15 @@
   common: true
   options:
     - use a StorageClass with disks, or set the owner in the export or the mount options => describe pv {pv}
+- texts: *denied
+  unless: [outside-claims, serves]
+  cause: has no permission for a file
+  common: true
+  options:
+    - if the new template corrects this, replace the pod => ROLLOUT
+    - let the kubelet make the volume writable, then run `status` again => FS_GROUP; add that to the manifest, too
+    - *chown
+    - compare runAsUser and fsGroup with the owner of the files; a hostPath ignores fsGroup, and needs `chown` on its node => get statefulset {set} -n {ns} -o yaml
 - texts: *denied
   cause: has no permission for a file
   common: true
@@ -702,12 +869,14 @@
   variant: killed-by-probe
   cause: is restarted by {its} own probe
   options:
+    - if its log shows a start in progress, allow it more time, then run `status` again => LONGER_START; change the manifest, too
     - if the server works or is still starting, give the probe more time, or add a startup probe; otherwise mend what it reports => logs {pod} -c {logs} -n {ns} --previous
 - codes: [pod-restarting]
   texts: [future log output will appear]
   why: its error is in a log file on its volume, which cannot be read while the container is down
   options:
-    - start it with `-c logging_collector=off`, or mount its PVC in another pod to read the file
+    - read the end of that file => DEBUG postgres-log
+    - or start it with `-c logging_collector=off`
 - codes: [pod-restarting]
   when: [sidecar]
   cause: has a sidecar that keeps failing

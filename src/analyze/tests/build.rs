@@ -206,6 +206,7 @@ pub(crate) fn mk_service(name: &str, selector: &[(&str, &str)]) -> Service {
         cluster_ip: "None".to_owned(),
         selector: labels(selector),
         publish_not_ready: false,
+        ports: Vec::new(),
     }
 }
 

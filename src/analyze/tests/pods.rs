@@ -248,6 +248,50 @@ fn a_crash_loop_shows_the_last_exit_code_and_its_meaning() {
 }
 
 #[test]
+fn a_restart_loop_ends_when_the_container_outlives_its_last_run() {
+    let is_looping = |last_run_seconds: i64| {
+        let cluster = TestCluster::with(|cluster| {
+            let state = &mut cluster.pod(1).container_states[0];
+            state.restarts = 18;
+            state.ready = true;
+            state.now = Phase::Running { since: ago(20) };
+            state.last_end = Some(End {
+                started: ago(22 + last_run_seconds),
+                ..end(1, "Error", 22)
+            });
+        });
+        cluster.has_finding(Code::PodRestarting)
+    };
+    assert!(!is_looping(1));
+    assert!(is_looping(60));
+    assert!(!is_looping(3600));
+}
+
+#[test]
+fn an_early_attempt_is_a_crash_but_a_recovery_or_a_clean_restart_is_not() {
+    let crashes = |exit_code, last_run_seconds: i64, run_seconds: i64| {
+        let cluster = TestCluster::with(|cluster| {
+            cluster.not_ready(1);
+            let state = &mut cluster.pod(1).container_states[0];
+            state.restarts = 1;
+            state.ready = false;
+            state.now = Phase::Running {
+                since: ago(run_seconds),
+            };
+            state.last_end = Some(End {
+                started: ago(run_seconds + last_run_seconds),
+                ..end(exit_code, "Error", run_seconds)
+            });
+        });
+        cluster.has_finding(Code::PodRestarting)
+    };
+    assert!(crashes(1, 35, 16));
+    assert!(!crashes(0, 35, 16));
+    assert!(!crashes(1, 3600, 16));
+    assert!(!crashes(1, 35, 200));
+}
+
+#[test]
 fn many_recent_restarts_are_a_restart_loop() {
     let restarted = |times, seconds_ago| {
         TestCluster::with(|cluster| {

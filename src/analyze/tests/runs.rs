@@ -18,8 +18,10 @@ fn without_db_0(states: &[RunState], role_of_db_1: Role) -> TestCluster {
         summary: String::new(),
         changes: Vec::new(),
         members: vec!["db-0".into()],
+        may_resume: false,
         moves_primary: true,
         write_pause: None,
+        debugged: None,
         yields_to_failover: false,
         state,
     };

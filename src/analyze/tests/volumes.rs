@@ -8,6 +8,7 @@ use crate::model::{
 fn usage(used_percent: u64, used_inodes_percent: u64, capacity: u64) -> VolumeUsage {
     VolumeUsage {
         seconds_until_full: None,
+        largest: None,
         namespace: "shop".into(),
         pod: "db-1".into(),
         claim: "data-db-1".into(),

@@ -86,12 +86,8 @@ impl Received {
     /// The answer of a probe that has no exit code. A slow query of the configuration must not make
     /// the role of a member unknown.
     fn into_answer(self, error: ExecError) -> Result<Answer, Obstacle> {
-        if let Some((complete, _)) = self.0.split_once(Script::OPTIONAL_PART) {
-            return Ok(Answer::Ended {
-                exit_code: 0,
-                stdout: [complete, Script::OPTIONAL_PART, Script::CUT_OFF].concat(),
-                stderr: String::new(),
-            });
+        if let Some(answer) = Script::cut_off(&self.0) {
+            return Ok(answer);
         }
         match error {
             ExecError::Forbidden => Err(Obstacle::Forbidden),

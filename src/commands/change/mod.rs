@@ -1,6 +1,7 @@
 //! The workflow of every command that changes a StatefulSet: plan, show, confirm, lock, check the
 //! plan again, run it, report the result.
 
+mod debug;
 mod outline;
 mod pause;
 mod preflight;
@@ -28,7 +29,10 @@ use super::Context;
 use super::journal_args::{
     JournalArgs, journal_failure, resume_hint, warn_unreadable_journals, with_recovery_hints,
 };
+use super::plan_input::PlanInput;
+use crate::analyze::Criteria;
 use crate::cluster::{Cluster, parse_duration};
+use crate::execute::effects::debug::Terminal;
 use crate::execute::preflight::Remaining;
 use crate::execute::{
     ExecutionOptions, ExecutionTarget, Interrupt, LiveCluster, StopReason, execute,
@@ -38,10 +42,10 @@ use crate::journal::{JournalLocation, Journals, RunJournal, StoredRun, StoredRun
 use crate::model::{Accepted, Namespace, Objection, Overrides};
 use crate::phrase::{Text, text};
 use crate::plan::{
-    Approved, Confirmation, Consent, Event, Origin, Plan, RequiredReads, Run, RunId, Step, Timeout,
-    WorkloadRef,
+    Approved, Confirmation, Consent, Event, Goal, Origin, Plan, RequiredReads, Run, RunId, Step,
+    Timeout, WorkloadRef,
 };
-use crate::ui::Written;
+use crate::ui::{Progress, Written};
 use crate::view::{AddFlags, Screen, json, plan};
 use crate::{phrase, planner};
 
@@ -324,10 +328,30 @@ impl Change<'_> {
         interrupt: &Interrupt,
         current: &RefCell<Run>,
     ) -> Result<(), Failure> {
-        let progress = self.context.ui.progress("");
+        let ui = &self.context.ui;
+        let progress = RefCell::new(ui.progress(""));
         let last_reported = RefCell::default();
-        let on_event =
-            |event: Event| self.report(&event, approved.plan(), &progress, &last_reported);
+        let shell = approved
+            .plan()
+            .steps()
+            .position(|step| step.effect.is_shell());
+        let on_event = |event: Event| {
+            // Nothing else may write to the terminal during a shell.
+            match &event {
+                Event::Started { step } if Some(*step) == shell => {
+                    *progress.borrow_mut() = Progress::none();
+                }
+                Event::Waiting { step, .. } if Some(*step) == shell => return,
+                Event::Done { step, .. } if Some(*step) == shell => {
+                    *progress.borrow_mut() = ui.progress("");
+                }
+                Event::Started { .. }
+                | Event::Waiting { .. }
+                | Event::Done { .. }
+                | Event::Retrying { .. } => {}
+            }
+            self.report(&event, approved.plan(), &progress.borrow(), &last_reported);
+        };
         let deadline = self.args.timeout.map(|timeout| Instant::now() + timeout);
         let options = ExecutionOptions {
             deadline,
@@ -335,11 +359,18 @@ impl Change<'_> {
             report: &on_event,
         };
 
-        let target = LiveCluster::new(self.cluster, approved.plan(), self.context.now);
+        let terminal = Terminal {
+            ui,
+            connect: &self.context.connect,
+            shell: &self.context.shell,
+        };
+        let target = LiveCluster::new(self.cluster, approved.plan(), self.context.now)
+            .with_terminal(terminal);
         current.replace(journal.run().clone());
         let outcome = Box::pin(execute(approved, current, &target, &mut journal, &options)).await;
         drop(progress);
 
+        self.context.records.inspections.swap(&target.inspections);
         for warning in target.warnings() {
             self.context.ui.warn(&warning);
         }
@@ -364,7 +395,9 @@ impl Change<'_> {
         // After a run is undone or closed, `resume` can still continue the rest of its sequence.
         let continues = |failure: Failure| {
             let hint = resume_hint(&journals.workload, journals.location);
-            if !run.has_resumable_sequence() || failure.hints.contains(&hint) {
+            // No rebuild follows an adoption that was undone.
+            let is_adoption = matches!(run.plan.goal, Goal::Adopt { .. });
+            if !run.has_resumable_sequence() || is_adoption || failure.hints.contains(&hint) {
                 failure
             } else {
                 failure.hint(hint)
@@ -387,6 +420,25 @@ impl Change<'_> {
             Err(stop) if should_conclude(&run, &stop) => self.conclude(&stop, &run, journals).await,
             Err(stop) => Err(self.stop_failure(&stop, &run, journals)),
         }
+    }
+
+    /// Reads the database of a plan again, for a decision that needs more than the plan has.
+    async fn with_situation<T>(
+        &self,
+        plan: &Plan,
+        decide: impl FnOnce(&planner::Situation<'_>) -> T,
+    ) -> Result<T, Failure> {
+        let input = PlanInput {
+            namespace: Some(plan.workload.namespace.clone()),
+            usage: false,
+            ..PlanInput::of(plan)
+        };
+        let criteria = Criteria {
+            max_lag_bytes: plan.max_lag_bytes,
+            engine: Some(plan.engine.clone()),
+        };
+        let snapshot = Box::pin(input.read(self.context, self.cluster, &criteria)).await?;
+        Ok(decide(&input.situation(&snapshot, &criteria)?))
     }
 
     fn print_dry_run(
@@ -496,9 +548,23 @@ impl Change<'_> {
             return Ok(Consent::Prompt);
         }
 
+        self.require_terminal_for_node_off(&[shown])?;
         let consent = self.consent(shown, &question)?;
         self.confirm_words(consent, &place, deletion_confirmations(shown.steps()))?;
         Ok(consent)
+    }
+
+    /// The usual hint, `--yes` alone, would lead to a refusal.
+    fn require_terminal_for_node_off(&self, plans: &[&Plan]) -> Result<(), Failure> {
+        if self.args.yes || self.context.ui.can_ask() {
+            return Ok(());
+        }
+        let mut confirmations = plans.iter().flat_map(|plan| &plan.confirmations);
+        if confirmations.any(Confirmation::is_about_node_off) {
+            return Err(Failure::refused("no terminal to confirm on")
+                .hint("if the node is certainly powered off, pass --yes --allow node-off"));
+        }
+        Ok(())
     }
 
     fn require_word(&self, question: &str, word: &str) -> Result<(), Failure> {

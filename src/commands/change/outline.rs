@@ -46,6 +46,7 @@ impl Change<'_> {
         let consent = if plans.is_empty() {
             Consent::Earlier
         } else {
+            self.require_terminal_for_node_off(plans)?;
             self.ask(question, place)?
         };
 

@@ -3,8 +3,9 @@
 use itertools::Itertools;
 
 use super::{Change, DryRun};
+use crate::cluster::ClusterError;
 use crate::commands::journal_args::{LOCAL_HINT, journal_failure};
-use crate::execute::preflight::{Outcome, Preflight, Remaining};
+use crate::execute::preflight::{Outcome, Preflight, Remaining, lack_of};
 use crate::failure::{Failure, FailureKind};
 use crate::journal::Journals;
 use crate::model::{Accepted, Overrides, Snapshot};
@@ -42,28 +43,7 @@ impl Change<'_> {
         let Some(first) = runs.first() else {
             return Ok(Clearance::default());
         };
-        let preflight = Preflight {
-            cluster: self.cluster,
-            runs,
-            journals: Some(journals),
-            now: self.context.now,
-        };
-
-        // Only the API server knows whether a resize is possible at all.
-        let resizes = runs
-            .iter()
-            .any(|run| matches!(run.plan.goal, Goal::Resize(_)));
-        let progress = self
-            .context
-            .ui
-            .progress("checking the plan with the API server");
-        let checked = if self.args.dry_run == Some(DryRun::Client) && !resizes {
-            Box::pin(preflight.permissions()).await
-        } else {
-            Box::pin(preflight.run()).await
-        };
-        drop(progress);
-        let outcome = match checked {
+        let outcome = match self.check_runs(runs, journals).await {
             Ok(outcome) => outcome,
             Err(error) if first.needs_answers() => return Err(error.into()),
             Err(error) => Outcome {
@@ -100,6 +80,87 @@ impl Change<'_> {
                 .map_err(|error| journal_failure(&error))?;
         }
         Ok(Clearance { accepted, notes })
+    }
+
+    async fn check_runs(
+        &self,
+        runs: &[Remaining<'_>],
+        journals: &Journals<'_>,
+    ) -> Result<Outcome, ClusterError> {
+        let preflight = Preflight {
+            cluster: self.cluster,
+            runs,
+            journals: Some(journals),
+            now: self.context.now,
+        };
+
+        // Only the API server knows whether a resize is possible at all.
+        let resizes = runs
+            .iter()
+            .any(|run| matches!(run.plan.goal, Goal::Resize(_)));
+        let _progress = self
+            .context
+            .ui
+            .progress("checking the plan with the API server");
+        if self.args.dry_run == Some(DryRun::Client) && !resizes {
+            Box::pin(preflight.permissions()).await
+        } else {
+            Box::pin(preflight.run()).await
+        }
+    }
+
+    /// Plans with the `given` overrides. A refusal has the obstacles of the preflight too.
+    pub(in crate::commands) async fn plan_or_all_obstacles(
+        &self,
+        given: &Overrides,
+        plan_with: impl AsyncFn(Overrides) -> Result<Plan, Failure>,
+    ) -> Result<Plan, Failure> {
+        let refused = match Box::pin(plan_with(given.clone())).await {
+            Ok(plan) => return Ok(plan),
+            Err(refused) => refused,
+        };
+        let overridden = async |overrides: Overrides| Some(vec![plan_with(overrides).await.ok()?]);
+        Err(Box::pin(self.with_preflight_obstacles(refused, given, overridden)).await)
+    }
+
+    /// Adds to a refusal the obstacles that would follow its overrides. The plans are neither shown
+    /// nor run, and an error on the way leaves the refusal as it is.
+    pub(in crate::commands) async fn with_preflight_obstacles(
+        &self,
+        refused: Failure,
+        given: &Overrides,
+        plans_with: impl AsyncFnOnce(Overrides) -> Option<Vec<Plan>>,
+    ) -> Failure {
+        if refused.objections.is_empty() {
+            return refused;
+        }
+        let Some(extended) = given.extended_for(&refused.objections) else {
+            return refused;
+        };
+        let plans = Box::pin(plans_with(extended)).await.unwrap_or_default();
+        let Some(first) = plans.first() else {
+            return refused;
+        };
+        let journals = self
+            .context
+            .journals(
+                self.cluster,
+                first.workload.clone(),
+                &self.args.journal_args,
+            )
+            .await;
+        let runs: Vec<_> = plans.iter().map(Remaining::all).collect();
+        let Ok(outcome) = self.check_runs(&runs, &journals).await else {
+            return refused;
+        };
+
+        let mut objections = refused.objections.clone();
+        if let Some(lack) = lack_of(&outcome.missing) {
+            let lack = lack.requirement("you must be permitted to run and undo every step");
+            objections.push(lack.fix(role_to_ask_for(&outcome.missing)));
+        }
+        objections.extend(given.remaining(outcome.obstacles));
+        self.with_reasons(refused, objections)
     }
 
     /// For a server-side dry run, a note on each next volume of the primary that has no statistics.

@@ -13,9 +13,9 @@ use crate::journal::{Journals, RunJournal};
 use crate::model::{Objection, Overrides, PodName, Rule, Snapshot, WayOut};
 use crate::phrase::{Text, kubectl, text};
 use crate::plan::{
-    Confirmation, Consent, Drain, Effect, Goal, JournalEvent, OUTDATED_DATA_LOSS, OnFailure,
-    OnInterruption, Plan, Progress, ReboundClaim, RequiredReads, Resized, Run, RunStatus, Stage,
-    VolumeChoice, WorkloadRef,
+    AdoptionStage, Confirmation, Consent, Drain, Effect, Goal, JournalEvent, OUTDATED_DATA_LOSS,
+    OnFailure, OnInterruption, Plan, Progress, ReboundClaim, RequiredReads, Resized, Run,
+    RunStatus, Stage, VolumeChoice, WorkloadRef,
 };
 use crate::planner;
 use crate::view::{Screen, foreign, plan};
@@ -36,6 +36,7 @@ impl Change<'_> {
         let ui = &self.context.ui;
         let footprint = run.footprint();
         let mut plan = planner::choose_volume(run.plan.clone(), volume);
+        plan.probe_timeout = self.probe_timeout.or(plan.probe_timeout);
         let scope = accept(
             overrides,
             self.check_scope(&run.plan, &footprint.steps, run).await?,
@@ -97,7 +98,7 @@ impl Change<'_> {
                     .map_err(|error| journal_failure(&error))?;
                 if let Some(original) = found.readable().find(|original| original.plan.id == *of) {
                     let objection = self
-                        .check_roles(&run.plan, original, planner::possible_other_primary)
+                        .check_roles(&plan, original, planner::possible_other_primary)
                         .await?;
                     accept(overrides, objection)?;
                 }
@@ -163,6 +164,7 @@ impl Change<'_> {
         volume: Option<VolumeChoice>,
         journals: &Journals<'_>,
     ) -> Result<(), Failure> {
+        super::debug::require_copy(run)?;
         if run.has_nothing_to_revert() {
             return self.undo_restart(run, journals).await;
         }
@@ -171,6 +173,7 @@ impl Change<'_> {
             volume,
             ..self.plan_undo(run).await?
         };
+        undo.probe_timeout = self.probe_timeout.or(undo.probe_timeout);
         undo.confirmations.extend(old_volume_confirmation(&undo));
         self.ensure_can_take(run, journals).await?;
 
@@ -275,8 +278,21 @@ impl Change<'_> {
     }
 
     async fn plan_undo(&self, run: &Run) -> Result<Plan, Failure> {
+        if let Some(target) = run.restorable() {
+            let (plan, _) = Box::pin(self.plan_restore(run, target)).await?;
+            return Ok(plan);
+        }
         let now = (self.context.now)();
         let undo = planner::undo(run, run_id(now), now);
+        if let Goal::Adopt { pod } = &run.plan.goal
+            && !run.is_unfinished()
+        {
+            return self
+                .with_situation(&run.plan, |situation| {
+                    planner::adopt::with_rebuilt_replicas(undo, situation, pod)
+                })
+                .await;
+        }
         let Some(candidate) = planner::promoting_pod(run) else {
             return Ok(undo);
         };
@@ -323,6 +339,10 @@ impl Change<'_> {
 
         let mut found = scope;
         found.extend(planner::undo_risks(run, undo));
+        if let Some(target) = run.restorable() {
+            let (_, objections) = Box::pin(self.plan_restore(run, target)).await?;
+            found.extend(objections);
+        }
         let Ok(accepted) = overrides.accept(found.clone()) else {
             return Ok(found);
         };
@@ -521,7 +541,12 @@ impl Change<'_> {
         let is_replacing = run
             .plan
             .rebindings()
-            .any(|(step, _)| run.progress(step) == Progress::Began);
+            .any(|(step, _)| run.progress(step) == Progress::Began)
+            || run.plan.adoption_stages().any(|(step, stage)| {
+                matches!(stage, AdoptionStage::Swap { .. })
+                    && run.progress(step) == Progress::Began
+                    && !run.is_closed()
+            });
         // A candidate that cannot get its volumes must not block all later changes of a working
         // primary.
         let has_failed = matches!(run.status(), RunStatus::Stopped { .. });
@@ -758,6 +783,10 @@ pub(super) async fn close(
 
 /// Whether a run that has stopped is undone at once.
 pub(super) fn should_roll_back(run: &Run, stop: &StopReason) -> bool {
+    // Only a person decides to overwrite files, whatever the rules in a journal are.
+    if run.restorable().is_some() {
+        return false;
+    }
     let must_not_wait = run.on_interruption() != OnInterruption::Resume;
     match stop {
         StopReason::Failed { step, .. } => {
@@ -784,6 +813,17 @@ pub(super) fn should_conclude(run: &Run, stop: &StopReason) -> bool {
         .is_some_and(|phase| phase.on_failure == OnFailure::Conclude)
 }
 
+/// Whether a run has stopped in a phase that only polls one command, and awaits no member.
+fn has_stopped_at_last_check(run: &Run, stop: &StopReason) -> bool {
+    let (StopReason::Failed { step, .. } | StopReason::Interrupted { step, .. }) = stop else {
+        return false;
+    };
+    let Some([only]) = run.plan.phase_of(*step).map(|phase| phase.steps.as_slice()) else {
+        return false;
+    };
+    matches!(only.effect, Effect::Poll { .. }) && only.ensures.is_empty()
+}
+
 impl Change<'_> {
     /// Ends a promotion whose last steps have not brought a member back.
     pub(super) async fn conclude(
@@ -793,6 +833,9 @@ impl Change<'_> {
         journals: &Journals<'_>,
     ) -> Result<(), Failure> {
         close(run, JournalEvent::Finished, journals).await?;
+        if let Some(target) = run.plan.debug_target() {
+            return Err(Box::pin(self.start_failure(stop, run, &target.member)).await);
+        }
         let (kind, message) = super::report::describe_stop(stop, run);
         let set = &run.plan.workload;
         let ui = &self.context.ui;
@@ -818,6 +861,14 @@ impl Change<'_> {
                 message
             );
             return Err(Failure::new(kind, text).hint(text!("{} shows the differences", status)));
+        }
+        if has_stopped_at_last_check(run, stop) {
+            let text = text!(
+                "{} is done, except for its last check: {}",
+                run.plan.goal,
+                message
+            );
+            return Err(Failure::new(kind, text).hint(text!("{} shows the state", status)));
         }
         let failure = Failure::new(
             kind,

@@ -15,7 +15,7 @@ use crate::execute::StopReason;
 use crate::execute::effects::statefulset;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{JournalError, Journals};
-use crate::model::{HELPER_LABEL, HOLD_FINALIZER, Pod, Snapshot};
+use crate::model::{HELPER_LABEL, HOLD_FINALIZER, Objection, Pod, Snapshot};
 use crate::phrase::{self, CommandLine, Text, ToText, kubectl, text};
 use crate::plan::{
     Effect, Event, Goal, JournalEvent, Plan, Progress as StepProgress, Run, Stage, WorkloadRef,
@@ -193,7 +193,14 @@ impl Change<'_> {
                 outage_clause(plan, pause)
             )
         };
-        let (Written::All | Written::ReaderGone) = self.context.ui.print_wrapped(&text)?;
+        if let Goal::Debug { pod } = &plan.goal {
+            // Standard output belongs to the command of the user.
+            self.context
+                .ui
+                .status(&format!("{}; {pod} has started", text.trim_end()));
+        } else {
+            let (Written::All | Written::ReaderGone) = self.context.ui.print_wrapped(&text)?;
+        }
 
         let ui = &self.context.ui;
         // Undos and the runs of a rolling restart may be planned after the confirmation, so their
@@ -208,7 +215,10 @@ impl Change<'_> {
 
         if ui.shows_progress()
             && plan.part_of.is_none()
-            && !matches!(plan.goal, Goal::Snapshot | Goal::ReadPositions)
+            && !matches!(
+                plan.goal,
+                Goal::Snapshot | Goal::ReadPositions | Goal::Inspect { .. }
+            )
         {
             let criteria = Criteria {
                 max_lag_bytes: plan.max_lag_bytes,
@@ -297,6 +307,9 @@ impl Change<'_> {
                 relocation.member
             ));
         }
+        if let Some(warning) = super::debug::held_warning(run) {
+            self.context.ui.warn(&warning);
+        }
         if matches!(stop, StopReason::Interrupted { .. }) && run.has_resumed_writes() {
             self.context.ui.status("the pause of writes has ended");
         }
@@ -318,17 +331,23 @@ impl Change<'_> {
 
     /// Converts a refusal to an error with the headline and the reasons.
     pub(in crate::commands) fn refusal_failure(&self, refused: &Refusal) -> Failure {
+        let message = format!("refused, nothing was changed: {}", refused.operation);
+        let failure = Failure {
+            cause: Some(refused.operation.as_str().into()),
+            ..Failure::new(FailureKind::Refused, message)
+        };
+        self.with_reasons(failure, refused.objections.clone())
+    }
+
+    pub(super) fn with_reasons(&self, failure: Failure, objections: Vec<Objection>) -> Failure {
         let screen = Screen {
             colour: false,
             ..self.context.ui.stderr_screen()
         };
-        let reasons = refusal::refusal(refused, &screen);
-        let message = format!("refused, nothing was changed: {}", refused.operation);
         Failure {
-            details: reasons,
-            cause: Some(refused.operation.as_str().into()),
-            objections: refused.objections.clone(),
-            ..Failure::new(FailureKind::Refused, message)
+            details: refusal::reasons(&objections, &screen),
+            objections,
+            ..failure
         }
     }
 }

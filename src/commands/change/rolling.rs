@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use super::{Change, Next, Runs, run_id, unless_interrupted};
 use crate::analyze::Criteria;
 use crate::collect::members;
-use crate::commands::plan_input::PlanInput;
+use crate::commands::plan_input::{PlanInput, keep_planned_sets};
 use crate::commands::promote::plan_promotion;
 use crate::execute::Interrupt;
 use crate::execute::preflight::Remaining;
@@ -31,6 +31,10 @@ const MIN_POLL_INTERVAL: Duration = Duration::from_millis(125);
 /// The note of every outline that restarts a member.
 const UNCHECKED_CONFIGURATION: &str = "new pods use the current variables, arguments, ConfigMaps \
     and Secrets; a wrong role or data directory there is not detected in advance";
+
+/// The note in its place for an only member, which needs no override for such a template.
+const CHANGED_START: &str = "the template may change a command, a volume, a port or the data \
+    directory; if the member fails or starts empty, --to-revision rolls back";
 
 /// The step of each migration that concerns other users.
 const MIGRATION_TAINT: &str =
@@ -54,17 +58,14 @@ impl Rolling<'_> {
         interrupt: &Interrupt,
     ) -> Result<(), Failure> {
         let change = self.change;
-        let ui = &self.change.context.ui;
-        let schedule = self.schedule(&snapshot)?.map_err(|mut refusal| {
-            // An expansion may restart no member.
-            if self.restart.rolling.kind != RestartKind::Expansion
-                && let Ok(situation) = self.input.situation(&snapshot, self.criteria)
-            {
-                refusal = refusal.with_untested_engine(&situation, change.unverified);
+        let schedule = match self.schedule(&snapshot)? {
+            Ok(schedule) => schedule,
+            Err(refusal) => {
+                let ui = &change.context.ui;
+                ui.print_stderr(&view::plan::notes(&findings, &ui.stderr_screen()));
+                return Err(Box::pin(self.with_all_obstacles(refusal, &snapshot)).await);
             }
-            ui.print_stderr(&view::plan::notes(&findings, &ui.stderr_screen()));
-            change.refusal_failure(&refusal)
-        })?;
+        };
         let set = self.workload(&snapshot)?;
         if schedule.actions.is_empty() {
             change.context.nothing_to_do(&text!(
@@ -127,6 +128,31 @@ impl Rolling<'_> {
                 }
             })?;
         runs.rolling.report_end(&runs.snapshot, started.elapsed())
+    }
+
+    async fn with_all_obstacles(&self, mut refusal: Refusal, snapshot: &Snapshot) -> Failure {
+        let change = self.change;
+        // An expansion may restart no member.
+        if self.restart.rolling.kind != RestartKind::Expansion
+            && let Ok(situation) = self.input.situation(snapshot, self.criteria)
+        {
+            refusal = refusal.with_untested_engine(&situation, change.unverified);
+        }
+
+        let plans_with = async |overrides: Overrides| -> Option<Vec<Plan>> {
+            let rolling = self.with_overrides(overrides);
+            let Ok(Ok(schedule)) = rolling.schedule(snapshot) else {
+                return None;
+            };
+            let outline = Box::pin(rolling.outline(snapshot, &schedule, Vec::new()))
+                .await
+                .ok()?;
+            Some(outline.plans().cloned().collect())
+        };
+        let refused = change.refusal_failure(&refusal);
+        change
+            .with_preflight_obstacles(refused, &self.restart.overrides, plans_with)
+            .await
     }
 
     fn with_overrides(&self, overrides: Overrides) -> Self {
@@ -345,7 +371,11 @@ impl Rolling<'_> {
             ));
         }
         if members > 0 {
-            notes.push(UNCHECKED_CONFIGURATION.into());
+            if self.restart.rolling.changes_startup && situation.is_alone() {
+                notes.push(CHANGED_START.into());
+            } else {
+                notes.push(UNCHECKED_CONFIGURATION.into());
+            }
             if kind == RestartKind::Migration {
                 notes.push(MIGRATION_TAINT.into());
             } else {
@@ -520,11 +550,13 @@ impl Runs for Confirmed<'_> {
             ..input.clone()
         };
         while !self.is_current {
-            self.snapshot = unless_interrupted(
+            let mut snapshot = unless_interrupted(
                 interrupt,
                 input.read(change.context, change.cluster, criteria),
             )
             .await?;
+            keep_planned_sets(&mut snapshot, &self.rolling.restart.rolling);
+            self.snapshot = snapshot;
             // After a prompt, the state must be read again.
             self.is_current = !self.confirm_restarts(journals).await?;
         }

@@ -5,9 +5,10 @@ use jiff::SignedDuration;
 use super::{Change, run_id};
 use crate::execute::effects::volume_snapshots;
 use crate::failure::Failure;
-use crate::model::HELPER_LABEL;
-use crate::phrase::{CommandLine, kubectl, text};
+use crate::model::{HELPER_LABEL, VolumeSource};
+use crate::phrase::{CommandLine, Text, kubectl, text};
 use crate::plan::{Effect, Goal, Phase, Plan, RunId, Step, Summary, Timeout, Undo};
+use crate::planner::adopt::restoring_member;
 
 /// The first snapshot of a cloud disk copies all its data.
 const TIMEOUT: Timeout = Timeout::seconds(6 * 60 * 60);
@@ -53,11 +54,6 @@ impl Change<'_> {
         if claims.is_empty() {
             return Err(refuse("no member has a PVC".to_owned()));
         }
-        let names = claims
-            .iter()
-            .map(|claim| format!("pvc/{}", claim.name))
-            .collect::<Vec<_>>()
-            .join(", ");
         let classes = volume_snapshots::classes(self.cluster, &claims).await?;
         let claims = claims
             .into_iter()
@@ -81,48 +77,23 @@ impl Change<'_> {
         );
 
         let namespace = &plan.workload.namespace;
-        let select = |verb: &str| {
-            kubectl(
-                "{} volumesnapshots -l {}={} -n {}",
-                &[&verb, &HELPER_LABEL, &id, namespace],
-            )
+        let restoring = self.with_situation(plan, restoring_member).await;
+        let interim_notes = if let Ok(Some((member, claim))) = restoring {
+            let source = VolumeSource::Snapshot(format!("{claim}-{id}"));
+            vec![text!(
+                "return to the snapshots, without later writes: {}",
+                kubectl(
+                    "stateful adopt {} --from {} -n {}",
+                    &[&member, &source, namespace]
+                )
+            )]
+        } else {
+            manual_restore(plan, &id)
         };
-        let stop_all: CommandLine = plan
-            .statefulsets()
-            .map(|set| {
-                kubectl(
-                    "scale statefulset {} --replicas 0 -n {}",
-                    &[&set.name, namespace],
-                )
-            })
-            .collect();
-        let manifests = kubectl(
-            r"get volumesnapshots -l {}={} -n {} -o jsonpath='{..kubectl-stateful\.io/restore}'",
-            &[&HELPER_LABEL, &id, namespace],
-        );
-        let interim_notes = vec![
-            text!(
-                "only if {} lists all as ready, you can return to the snapshots, with their roles \
-                 and without later writes:",
-                select("get")
-            ),
-            text!("1. {}", stop_all),
-            text!("2. delete {names}; a PV survives only with reclaim policy Retain"),
-            text!(
-                "3. restore the PVCs: {}",
-                manifests.pipe(kubectl("create -f - -n {}", &[namespace]))
-            ),
-            "4. scale up with `kubectl scale`".into(),
-            text!(
-                "5. {} shows whether a Service must select another pod; then `rebuild` the \
-                 replicas, which may be ahead",
-                kubectl(
-                    "stateful status {} -n {}",
-                    &[&plan.workload.name, namespace]
-                )
-            ),
-        ];
-        let notes = vec![text!("the snapshots are kept until {}", select("delete"))];
+        let notes = vec![text!(
+            "the snapshots are kept until {}",
+            select("delete", plan, &id)
+        )];
         let summary = Summary::of_data(
             "each snapshot is crash-consistent, but they are not from the same instant",
         );
@@ -137,4 +108,57 @@ impl Change<'_> {
             .with_phases([Phase::of([step])]),
         ))
     }
+}
+
+fn select(verb: &str, plan: &Plan, id: &RunId) -> CommandLine {
+    kubectl(
+        "{} volumesnapshots -l {}={} -n {}",
+        &[&verb, &HELPER_LABEL, id, &plan.workload.namespace],
+    )
+}
+
+/// The notes for a database whose volumes must be restored together, which `adopt` cannot do.
+fn manual_restore(plan: &Plan, id: &RunId) -> Vec<Text> {
+    let namespace = &plan.workload.namespace;
+    let names = plan
+        .claims
+        .iter()
+        .map(|claim| format!("pvc/{}", claim.name))
+        .collect::<Vec<_>>()
+        .join(", ");
+    let stop_all: CommandLine = plan
+        .statefulsets()
+        .map(|set| {
+            kubectl(
+                "scale statefulset {} --replicas 0 -n {}",
+                &[&set.name, namespace],
+            )
+        })
+        .collect();
+    let manifests = kubectl(
+        r"get volumesnapshots -l {}={} -n {} -o jsonpath='{..kubectl-stateful\.io/restore}'",
+        &[&HELPER_LABEL, id, namespace],
+    );
+    vec![
+        text!(
+            "only if {} lists all as ready, you can return to the snapshots, with their roles and \
+             without later writes:",
+            select("get", plan, id)
+        ),
+        text!("1. {}", stop_all),
+        text!("2. delete {names}; a PV survives only with reclaim policy Retain"),
+        text!(
+            "3. restore the PVCs: {}",
+            manifests.pipe(kubectl("create -f - -n {}", &[namespace]))
+        ),
+        "4. scale up with `kubectl scale`".into(),
+        text!(
+            "5. {} shows whether a Service must select another pod; then `rebuild` the replicas, \
+             which may be ahead",
+            kubectl(
+                "stateful status {} -n {}",
+                &[&plan.workload.name, namespace]
+            )
+        ),
+    ]
 }

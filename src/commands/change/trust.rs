@@ -48,6 +48,7 @@ impl Change<'_> {
         let touched = touches(effects);
         let unproven = Box::pin(nodes::unproven(self.cluster, plan, &touched)).await?;
         let mut objections = Vec::from_iter(node_objection(run, &unproven));
+        objections.extend(super::debug::check_foreign(effects));
         objections.extend(self.check_objects(plan, &touched, run).await?);
         Ok(objections)
     }

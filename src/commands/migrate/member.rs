@@ -9,7 +9,7 @@ use crate::commands::change::{Change, run_id};
 use crate::commands::plan_input::PlanInput;
 use crate::commands::promote;
 use crate::failure::Failure;
-use crate::model::{Obstacle, PodName, Probe, Rule, Snapshot, Workload};
+use crate::model::{Obstacle, Overrides, PodName, Probe, Rule, Snapshot, Workload};
 use crate::phrase::text;
 use crate::plan::{Plan, Relocation, Stage, WorkloadRef};
 use crate::planner::{self, Migrate, Refusal, Situation};
@@ -28,7 +28,7 @@ pub(in crate::commands) struct Member<'a> {
 }
 
 impl Member<'_> {
-    pub(super) async fn read(&self) -> Result<Snapshot, Failure> {
+    pub(in crate::commands) async fn read(&self) -> Result<Snapshot, Failure> {
         self.input
             .read(self.change.context, self.change.cluster, self.criteria)
             .await
@@ -147,11 +147,22 @@ impl Member<'_> {
 
     /// Shows the plan, asks, and runs it.
     pub(in crate::commands) async fn run(&self, workload: &Workload) -> Result<(), Failure> {
-        Box::pin(self.change.plan_and_run(
-            WorkloadRef::of(workload),
-            &self.request.overrides,
-            async || self.plan(&self.read().await?).await,
-        ))
+        let given = &self.request.overrides;
+        let build_plan = async || {
+            let snapshot = self.read().await?;
+            let plan_with = async |overrides: Overrides| {
+                let request = &Migrate {
+                    overrides,
+                    ..self.request.clone()
+                };
+                Member { request, ..*self }.plan(&snapshot).await
+            };
+            self.change.plan_or_all_obstacles(given, plan_with).await
+        };
+        Box::pin(
+            self.change
+                .plan_and_run(WorkloadRef::of(workload), given, build_plan),
+        )
         .await
     }
 

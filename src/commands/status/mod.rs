@@ -6,26 +6,25 @@ mod wait;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use clap::ValueEnum;
-
 use super::Context;
 use super::engine_args::ProbeArgs;
 use super::migrate::parse_node;
 use super::names::{find_all, look_elsewhere, other_meanings};
 use super::namespace_args::parse_names;
 use super::plan_input::no_controller;
+use crate::analyze::facts::outside::DeploymentReport;
 use crate::analyze::report::Report;
 use crate::analyze::{
-    Analysis, Criteria, DEFAULT_MAX_LAG_BYTES, group_by_links, group_by_objects,
-    pods_only_operator_hints,
+    Analysis, Criteria, DEFAULT_MAX_LAG_BYTES, deployed_databases, group_by_links,
+    group_by_objects, pods_only_operator_hints,
 };
 use crate::cluster::{Cluster, ClusterError, Scope, parse_duration};
 use crate::collect::{
-    Collected, Diagnostics, Keep, ReadRequest, not_found_message, probe_members, read_cluster,
-    read_diagnostics, review_volume_access, select_on_node,
+    Collected, Diagnostics, Keep, Logins, ReadRequest, not_found_message, probe_members,
+    read_cluster, read_deployments, read_diagnostics, review_volume_access, select_on_node,
 };
+use crate::engine::Places;
 use crate::failure::{Failure, FailureKind};
-use crate::journal;
 use crate::model::{Gap, NodeName, Overrides, Resource, Snapshot, VolumeUsage, Workload};
 use crate::phrase::{Text, text};
 use crate::planner::Situation;
@@ -33,7 +32,8 @@ use crate::planner::drain::{Drain, departures};
 use crate::ui::{Progress, Written};
 use crate::view::list::{self, Line, Namespaces};
 use crate::view::{AddFlags, Layout, Screen, Width, json, status};
-use crate::{advise, archive, view};
+use crate::{advise, archive, journal, view};
+use clap::ValueEnum;
 
 /// The pause between two updates of `--watch`.
 const WATCH_INTERVAL: Duration = Duration::from_secs(2);
@@ -188,6 +188,7 @@ struct StatusView<'a> {
     node: Option<NodeName>,
     /// "context prod", once that is known.
     cluster: Option<String>,
+    logins: Logins,
     context: &'a Context,
 }
 
@@ -202,6 +203,7 @@ impl<'a> StatusView<'a> {
             args,
             names,
             cluster: None,
+            logins: Logins::default(),
             context,
         })
     }
@@ -251,6 +253,7 @@ impl<'a> StatusView<'a> {
         self.report_deleted_sets(cluster, &collected).await?;
         let mut collected = collected?;
         collected.snapshot.skip_oversized();
+        read_deployments(cluster, &request.scope, Keep::Nothing, &mut collected).await?;
 
         // JSON has commands, which an unfinished run may block.
         if self.reads_details() || matches!(self.args.output, Some(Output::Json | Output::Yaml)) {
@@ -267,7 +270,13 @@ impl<'a> StatusView<'a> {
             Draft::OnTerminal => self.draft(&collected.snapshot)?,
             Draft::Never => None,
         };
-        let probing = probe_members(cluster, &request, &mut collected, &report_progress);
+        self.logins.recall(&mut collected.snapshot);
+        let probing = Box::pin(async {
+            probe_members(cluster, &request, &mut collected, &report_progress).await;
+            self.logins
+                .test(cluster, &request, &self.criteria(), &mut collected.snapshot)
+                .await;
+        });
         match draft {
             None => probing.await,
             Some(draft) => self.context.ui.show_draft_during(&draft, probing).await?,
@@ -384,8 +393,9 @@ impl<'a> StatusView<'a> {
             names: self.names.clone(),
             labels: self.args.selector.clone(),
             probe: self.args.probes.probing(skip_reason),
-            configuration: true,
+            configuration: Some(Places::Estimated),
             preconditions: false,
+            rejected_logins: Some(self.logins.to_skip()),
             usage: self.reads_details() && !self.args.no_usage,
             attachments: false,
             container: self.args.probes.engine.container.clone(),
@@ -416,7 +426,7 @@ impl<'a> StatusView<'a> {
             }
             let (others, _) = other_meanings(sets, name);
             if others.is_empty() {
-                let message = not_found_message(name, &scope, &existing, &contents.snapshot.pods);
+                let message = not_found_message(name, &scope, &existing, &contents.snapshot);
                 return Err(Failure::new(FailureKind::Usage, message));
             }
             names.extend(others);
@@ -448,6 +458,14 @@ impl<'a> StatusView<'a> {
         }
         let (Written::All | Written::ReaderGone) = self.context.ui.print(&text)?;
 
+        let deployed = self.deployed_databases(snapshot);
+        for database in &deployed {
+            if database.at_risk {
+                self.context.ui.warn(&database.message);
+            } else {
+                self.context.ui.status(&database.message);
+            }
+        }
         // These gaps do not fail the check, and a list does not show their notes.
         if self.args.check && self.names.is_empty() {
             for gap in snapshot.gaps.iter().filter(|gap| gap.needs_cluster_role()) {
@@ -456,6 +474,7 @@ impl<'a> StatusView<'a> {
         }
 
         let is_well = doubts.is_empty()
+            && deployed.iter().all(|database| !database.at_risk)
             && problems.is_empty()
             && snapshot.skipped.is_empty()
             && !snapshot.workloads.is_empty();
@@ -466,6 +485,20 @@ impl<'a> StatusView<'a> {
             self.context.ui.status(&format!("check failed: {doubt}"));
         }
         Err(Failure::silent(FailureKind::Findings))
+    }
+
+    /// The databases in Deployments, unless the user has selected StatefulSets.
+    fn deployed_databases(&self, snapshot: &Snapshot) -> Vec<DeploymentReport> {
+        if !self.names.is_empty() || self.args.selector.is_some() || self.node.is_some() {
+            return Vec::new();
+        }
+        // A file may have other namespaces.
+        let scope = self.context.namespaces.widest_scope();
+        deployed_databases(snapshot)
+            .iter()
+            .filter(|database| scope.covers(&database.deployment.meta.namespace))
+            .map(|database| database.report(self.context.ui.flags()))
+            .collect()
     }
 
     fn warn_of_skipped(&self, snapshot: &Snapshot) {
@@ -567,10 +600,17 @@ impl<'a> StatusView<'a> {
             reports.append(&mut sets);
         }
         reports.add_flags(&screen.flags);
+        let deployments = self.deployed_databases(snapshot);
         let text = match self.args.output {
-            Some(Output::Json) => json::json(&reports, snapshot.taken_at).map_err(unexpected)?,
-            Some(Output::Yaml) => json::yaml(&reports, snapshot.taken_at).map_err(unexpected)?,
-            Some(Output::Prometheus) => view::prometheus::metrics(&reports, snapshot.taken_at),
+            Some(Output::Json) => {
+                json::json(&reports, &deployments, snapshot.taken_at).map_err(unexpected)?
+            }
+            Some(Output::Yaml) => {
+                json::yaml(&reports, &deployments, snapshot.taken_at).map_err(unexpected)?
+            }
+            Some(Output::Prometheus) => {
+                view::prometheus::metrics(&reports, &deployments, snapshot.taken_at)
+            }
             Some(Output::Name) => json::names(&reports),
             Some(Output::Wide) | None => {
                 let screens: Vec<String> = Report::by_database(&reports)
@@ -617,6 +657,7 @@ impl<'a> StatusView<'a> {
         view::drain::Outline {
             node: node.clone(),
             cluster: self.cluster.clone(),
+            namespace: None,
             for_good: false,
             databases,
         }
@@ -706,6 +747,10 @@ impl<'a> StatusView<'a> {
                     // The next screen would overwrite a warning on standard error.
                     for skipped in &collected.snapshot.skipped {
                         text.extend(["warning: ", &skipped.to_string(), "\n"]);
+                    }
+                    for database in self.deployed_databases(&collected.snapshot) {
+                        let label = if database.at_risk { "warning: " } else { "" };
+                        text.extend([label, &view::text::clean(&database.message), "\n"]);
                     }
                 } else {
                     self.warn_of_skipped(&collected.snapshot);

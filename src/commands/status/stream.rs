@@ -24,7 +24,7 @@ impl StatusView<'_> {
         let mut last = None;
         let documents = async {
             loop {
-                match self.collect(cluster, Draft::Never).await {
+                match Box::pin(self.collect(cluster, Draft::Never)).await {
                     Err(failure) if last.is_some() => {
                         ui.warn(&text!("{} (retrying)", failure.message));
                     }

@@ -36,7 +36,7 @@ impl StatusView<'_> {
         let mut hint = None;
         loop {
             let started = Instant::now();
-            let awaited = match self.collect(cluster, Draft::Never).await {
+            let awaited = match Box::pin(self.collect(cluster, Draft::Never)).await {
                 Ok(collected) if collected.snapshot.workloads.is_empty() => {
                     return Err(Failure::new(FailureKind::Findings, self.nothing_found()));
                 }

@@ -66,4 +66,5 @@ case $code$stderr in [!0]*'Credentials required'*) no_credentials "JMX requires 
 printf '%s\n' "$stderr" | while read -r line; do
   case "$line" in '' | 'Picked up '* | 'NOTE: Picked up '*) ;; *) printf '%s\n' "$line" >&2 ;; esac
 done
+case $code$stderr in [!0]*'Authentication failed'*) login_rejected "JMX has rejected the login" ;; esac
 exit "$code"

@@ -171,6 +171,7 @@ pub(super) const ENGINE: Engine = Engine {
     }),
     precondition_probe: postgres::ENGINE.precondition_probe,
     role_probes: &[postgres::PROBE_ID, ID],
+    clients: postgres::ENGINE.clients,
     console: postgres::ENGINE.console,
     operations: operations::OPERATIONS,
     copies: Copies {

@@ -88,6 +88,7 @@ pub(super) fn prepare_maintenance(
     let restore = Step::observed(enable, is_enabled, undo, DRAIN_TIMEOUT);
     Maintenance {
         objections,
+        early: Vec::new(),
         before: vec![restrict],
         rejoined_when: vec![
             MaintenanceCheck::Rejoined.of(pod, format!("{pod} has rejoined the cluster")),

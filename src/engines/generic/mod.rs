@@ -3,6 +3,7 @@
 
 pub(super) mod hooks;
 
+use crate::engine::data_directory::DataFormat;
 use crate::engine::fingerprint::Recognition;
 use crate::engine::{
     AdditionMethod, Engine, Evidence, ProbeAnswers, Removal, RemovalMethod, RemovalRequest, answer,
@@ -43,6 +44,7 @@ pub(super) const ENGINE: Engine = Engine {
     },
     operations: hooks::OPERATIONS,
     addition: AdditionMethod::VERIFIED,
+    data_format: Some(DataFormat::Files),
     ..Engine::UNKNOWN
 };
 

@@ -16,18 +16,24 @@ evaluate() { # SCRIPT ARGUMENT...
   # The old shell cannot read its environment.
   printf '%s\n' "${user:-root}" "$password" "$database" |
     CLIENT_USER=${user:-root} CLIENT_PASSWORD=$password CLIENT_DATABASE=$database HOME=/tmp "$client" --quiet --norc --nodb --eval '
-var isMongosh = typeof process === "object", args = ['"$arguments"'];
+var isMongosh = typeof process === "object", isRejected = false, args = ['"$arguments"'];
 var login = isMongosh ? [process.env.CLIENT_USER, process.env.CLIENT_PASSWORD, process.env.CLIENT_DATABASE] : cat("/dev/stdin").split("\n");
 function logIn(host) {
   var server = new Mongo(host || "127.0.0.1:'"${MONGODB_PORT_NUMBER:-27017}"'");
   // An arbiter has no users, but reports its role without a login.
-  if (login[1]) try { server.getDB(login[2]).auth(login[0], login[1]); } catch (error) {}
+  // The old shell returns 0 where mongosh throws AuthenticationFailed.
+  if (login[1]) try { isRejected = !server.getDB(login[2]).auth(login[0], login[1]); } catch (error) { isRejected = error.code === 18; }
   return server.getDB("admin");
 }
 function run(server, command) {
   var reply = server.runCommand(command);
   if (!reply.ok) throw new Error(reply.errmsg);
   return reply;
+}
+// Without access control, the users in the variables of a pod need not exist.
+function isLockedOut(server) {
+  if (!isRejected) return false;
+  try { return server.runCommand({getCmdLineOpts: 1}).code === 13; } catch (error) { return error.code === 13; }
 }
 function isPrimary(server) { return run(server, {isMaster: 1}).ismaster; }
 '"$script"'

@@ -4,6 +4,8 @@
 //! 2.12.0.
 
 mod addition;
+mod clients;
+mod old_address;
 mod operations;
 mod recovery;
 mod removal;
@@ -17,6 +19,7 @@ use serde_json::{Map, Value};
 use crate::engine::addition::{separate_cluster, unlisted_member};
 use crate::engine::answer::{self, identifier, one_line};
 use crate::engine::condition::{WithId, judge};
+use crate::engine::data_directory::DataFormat;
 use crate::engine::fingerprint::Fingerprint;
 use crate::engine::script::{console_argv, single_probe};
 use crate::engine::sections::Sections;
@@ -79,6 +82,7 @@ pub(super) const ENGINE: Engine = Engine {
     recovery: |_, _| Some(&recovery::ReplicaSet),
     resync: Resync::Verified(addition::rebuild),
     role_probes: &[ID],
+    clients: clients::CLIENTS,
     console: |_, _, words| Some(console_argv(CONSOLE, words)),
     operations: Operations {
         pipes: operations::PIPES,
@@ -95,6 +99,7 @@ pub(super) const ENGINE: Engine = Engine {
     },
     peer_ports: &[27017],
     log_files: Some("/var/log/mongodb/mongod.log /var/log/mongodb-mms-automation/mongodb.log"),
+    data_format: Some(DataFormat::Files),
     ..Engine::UNKNOWN
 };
 
@@ -327,6 +332,10 @@ fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topolog
         without_pod.map(|one| identifier(&one.name)).collect()
     };
     let votes_unknown = |(pod, answer): (&Pod, &Answer)| {
+        let is_standalone = answer.hello.is_writable_primary && answer.hello.set_name.is_none();
+        if is_standalone && pods.len() == 1 {
+            return None;
+        }
         let why = Known::Unknown(parts(pod, answer, primary, &unresponsive).err()?);
         Some(Rule::Quorum.for_now(why).about(pod.name()))
     };
@@ -343,12 +352,16 @@ fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topolog
         !(is_writable_primary || secondary || arbiter_only)
             && members.is_some_and(|members| !members.iter().any(|one| one.belongs_to(pod)))
     };
+    let moved = match first {
+        Some((pod, answer)) if pods.len() == 1 => old_address::find(workload, pod, answer),
+        Some(_) | None => None,
+    };
     Topology {
         findings: answers()
             .filter(is_unlisted)
             .map(|(pod, _)| unlisted_member(&ENGINE, &pod.name()))
             .chain(separate)
-            .chain(no_valid_configuration(workload, &all))
+            .chain(moved.or_else(|| no_valid_configuration(workload, &all)))
             .collect(),
         version: first.map_or_else(
             || Known::unknown(all.first_error().unwrap_or("no pods")),

@@ -4,9 +4,12 @@ key_file=/var/lib/mongodb-mms-automation/authentication/keyfile
 if [ -z "$password" ] && [ -r "$key_file" ]; then
   user=__system password=$(tr -d '[:space:]' <"$key_file") database=local
 fi
+if [ "${first_login-}" = rejected ]; then password=; fi
 # shellcheck disable=SC2016 # JavaScript
 output=$(evaluate '
 var server = logIn();
+// A member gets its users only with its initial sync.
+if (isLockedOut(server) && (isPrimary(server) || run(server, {isMaster: 1}).secondary)) print("locked out");
 function plain(key, value) { return value && value.$numberLong ? Number(value.$numberLong) : value; }
 function printSection(name, command, pick) {
   try {
@@ -20,5 +23,6 @@ printSection("configuration", {replSetGetConfig: 1}, reply => reply.config);
 printSection("version", {buildInfo: 1}, reply => reply.version);
 printSection("connections", {serverStatus: 1}, reply => reply.connections.current);
 print("# end");') || failed "$output"
+case ${output%%'# '*} in *'locked out'*) echo 'the first login was rejected' >&2 ;; esac
 # The shells print their warnings and errors on stdout.
 printf '# %s\n' "${output#*'# '}"

@@ -6,8 +6,7 @@ for mount; do
   done
 done
 if [ -z "$dir" ]; then report empty; fi
-exists() { if [ -d "$1" ] || [ -d "${2-$1}" ]; then echo true; fi; }
-start_standalone "$dir" "$(exists "$dir/local")" "$(exists "$dir/index" "$dir/local/index")"
+start_standalone_as_found "$dir"
 # shellcheck disable=SC2016 # JavaScript
 attempt evaluate '
 var local = logIn().getSiblingDB("local"), last = local.getCollection("oplog.rs").find().sort({$natural: -1}).limit(1).toArray()[0];

@@ -18,6 +18,9 @@ start_standalone() {
     sleep 1
   done
 }
+exists() { if [ -d "$1" ] || [ -d "${2-$1}" ]; then echo true; fi; }
+# The same for the data directory $1, with the layout that it has.
+start_standalone_as_found() { start_standalone "$1" "$(exists "$1/local")" "$(exists "$1/index" "$1/local/index")"; }
 stop_standalone() {
   kill "$server"
   wait "$server" || failed "mongod has not shut down cleanly"

@@ -138,6 +138,11 @@ impl Channel {
         self.applier_state == "Yes"
     }
 
+    /// Whether an error has stopped the applier thread.
+    pub(super) fn has_failed_applier(&self) -> bool {
+        !self.is_applying() && self.applier_error.is_some()
+    }
+
     /// Describes the state. The receiver comes first: without it the applier soon has nothing to
     /// do.
     pub(super) fn state(&self) -> String {

@@ -45,10 +45,38 @@ read_server_options() {
   done
 }
 try_login() { reply=$(run_client --skip-column-names -e "$1" 2>&1 </dev/null); }
+# An account that requires TLS or a certificate gives the error of a wrong password. So this offers both, and less only if the
+# connection fails before the login. It stays in the pod, whose certificate need not be valid for localhost.
+try_login_with_tls() {
+  plain_options=$client_options
+  case $("$client" --version 2>/dev/null) in
+    *MariaDB*) with_tls='--ssl --skip-ssl-verify-server-cert' ;;
+    *) with_tls=--ssl-mode=REQUIRED ;;
+  esac
+  for transport in ${certificate:+"$with_tls$certificate"} "$with_tls" ''; do
+    client_options="$plain_options $transport"
+    if try_login "$1"; then return 0; fi
+    case $reply in *'Access denied'* | *"Can't connect"* | *'initial communication'*) break ;; esac
+  done
+  client_options=$plain_options
+  return 1
+}
+# Changes $user to the default of the client, if that is another one: an option file may name an administrator.
+use_default_user() {
+  default_user=$(id -un 2>/dev/null) || default_user=
+  for word in $("$client" --print-defaults 2>/dev/null); do
+    case $word in --user=*) default_user=${word#*=} ;; esac
+  done
+  [ -n "$default_user" ] && [ "$default_user" != "${user:-root}" ] && user=$default_user
+}
 # Finds the options with which `run_client` logs in, and runs the statements $1. $reply has their output, or the error.
 # https://dev.mysql.com/doc/mysql-errors/8.0/en/client-error-reference.html
 log_in() {
-  if try_login "$1"; then return 0; fi
+  # A change begins with the fastest attempt, and `status` with the one that needs no second.
+  first_attempt=try_login
+  if [ -n "${first_login-}" ]; then first_attempt=try_login_with_tls && read_server_options; fi
+  if [ "${first_login-}" = rejected ]; then use_default_user; fi
+  if "$first_attempt" "$1"; then return 0; fi
   read_server_options
   # No server listens at the default of the client.
   case $reply in *'ERROR 200'[23]' '*)
@@ -57,28 +85,17 @@ log_in() {
     else
       server_host=127.0.0.1 client_options=${server_port:+--port=$server_port}
     fi
-    if try_login "$1"; then return 0; fi ;;
+    if "$first_attempt" "$1"; then return 0; fi ;;
   esac
   case $reply in *'ERROR 1045 '* | *'ERROR 1698 '* | *'ERROR 2026 '* | *'ERROR 3159 '*) ;; *) return 1 ;; esac
-  refusal=$reply plain_options=$client_options
+  refusal=$reply first_user=$user
 
-  # An option file of the client may name another administrator.
-  # shellcheck disable=SC2086 # several words
-  if configured_user=$("$client" --connect-timeout=2 -BN -h "$server_host" $client_options \
-    -e "SELECT SUBSTRING_INDEX(USER(), '@', 1) FROM mysql.user LIMIT 1" 2>/dev/null </dev/null); then
-    user=$configured_user
-    if try_login "$1"; then return 0; fi
+  if [ "$first_attempt" = try_login ] && try_login_with_tls "$1"; then return 0; fi
+  if use_default_user && try_login_with_tls "SELECT 1 FROM mysql.user LIMIT 0; $1"; then
+    if [ -n "${first_login-}" ]; then echo 'the first login was rejected' >&2; fi
+    return 0
   fi
-
-  # The account may require TLS. The connection stays in the pod, whose certificate need not be valid for localhost.
-  case $("$client" --version 2>/dev/null) in
-    *MariaDB*) client_options="$client_options --ssl --skip-ssl-verify-server-cert" ;;
-    *) client_options="$client_options --ssl-mode=REQUIRED" ;;
-  esac
-  if try_login "$1"; then return 0; fi
-  client_options=$client_options$certificate
-  if [ -n "$certificate" ] && try_login "$1"; then return 0; fi
-  reply=$refusal client_options=$plain_options
+  reply=$refusal user=$first_user
   return 1
 }
 # Prints the standard input without the option that `start-read-only-mariadb.sh` has written.

@@ -33,6 +33,7 @@ pub(super) fn topology(workload: &Workload, probed_pods: &ProbedPods<'_>) -> Top
     Topology {
         authority: Authority::Unknown,
         has_lost_majority: false,
+        separation: None,
         version: version(probed_pods, None),
         members: members.collect(),
         sync: None,

@@ -41,6 +41,7 @@ pub(super) fn topology(workload: &Workload, probed_pods: &ProbedPods<'_>) -> Top
     Topology {
         authority: Authority::Unknown,
         has_lost_majority: false,
+        separation: None,
         version: version(probed_pods, primary),
         members: members.collect(),
         sync: None,

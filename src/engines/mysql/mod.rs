@@ -7,9 +7,11 @@
 //! `tests/data/mariadb` were recorded from MySQL 9.7.4 and MariaDB 10.11.18.
 
 mod channel;
+mod clients;
 mod completeness;
 mod configuration;
 mod consumers;
+mod enabling;
 mod findings;
 mod galera;
 mod group;
@@ -32,13 +34,14 @@ mod topology;
 mod tests;
 
 use crate::engine::condition::judge;
+use crate::engine::data_directory::DataFormat;
 use crate::engine::peers::unresponsive_peers;
 use crate::engine::script::console_argv;
 use crate::engine::{
     AdditionMethod, Copies, Engine, FailoverManager, FixedSettings, FollowEmpty, Joining,
     Operations, Promoter, RemovalMethod, Restart, Resync,
 };
-use crate::model::{Pod, ProbeOutput, Topology, Workload};
+use crate::model::{DumpMethod, Pod, ProbeOutput, Topology, Workload};
 use probed_pod::read_pods;
 use server::Server;
 
@@ -53,6 +56,7 @@ const CONSOLE: &[&str] = &[
 pub(super) const MYSQL: Engine = Engine {
     name: "mysql",
     title: "MySQL",
+    data_format: Some(DataFormat::Mysql),
     is_verified: true,
     recognition: &recognise::MYSQL,
     probes: |_, _, container| vec![server::probe(container)],
@@ -89,6 +93,11 @@ pub(super) const MYSQL: Engine = Engine {
     }),
     recovery: recovery::recovery,
     role_probes: &[server::ID],
+    clients: clients::CLIENTS,
+    dump: Some(DumpMethod {
+        program: "mysqldump -A --single-transaction --routines --events",
+        extension: "sql",
+    }),
     console: |_, _, words| Some(console_argv(CONSOLE, words)),
     without_free_text: |id, text| {
         (id == server::ID).then(|| result_tables::without_error_texts(text))
@@ -123,7 +132,12 @@ pub(super) const MYSQL: Engine = Engine {
 pub(super) const MARIADB: Engine = Engine {
     name: "mariadb",
     title: "MariaDB",
+    data_format: Some(DataFormat::Mariadb),
     recognition: &recognise::MARIADB,
+    dump: Some(DumpMethod {
+        program: "mariadb-dump -A --single-transaction --routines --events",
+        extension: "sql",
+    }),
     copies: Copies {
         accept_privileged_writes: true,
         ..MYSQL.copies

@@ -6,11 +6,12 @@ use super::probed_pod::{ProbedPod, ProbedPods, source};
 use super::result_tables::{Row, cell};
 use super::server::Server;
 use crate::engine::answer::{identifier, quoted, stdout_of};
+use crate::engine::replication::describe_untested_logins;
 use crate::engine::script::probe_argv;
 use crate::engine::{MemberServer, ProbeAnswers};
 use crate::model::{ContainerName, Objection, Probe, Rule};
+use crate::phrase::Text;
 use crate::phrase::command;
-use crate::phrase::{Text, few, text};
 use crate::plan::{Step, Timeout, Undo};
 
 const LOGIN_PROBE: &str = "mysql-login";
@@ -200,13 +201,7 @@ pub(super) fn untested_logins_note(
             untested.push(replica.name());
         }
     }
-    if untested.is_empty() {
-        return None;
-    }
-    Some(text!(
-        "not checked: a new replication login of {}",
-        few(&untested)
-    ))
+    describe_untested_logins(&untested)
 }
 
 /// The step that shortens the shutdown of a server with a large buffer pool.

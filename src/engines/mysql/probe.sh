@@ -14,8 +14,9 @@ server_home() {
 }
 # Prints tables in the client's batch format, each preceded by two lines with its name; the last table is called end.
 # The statements depend on the version and on whether the server has a binary log, so these are queried first.
-if ! log_in "SELECT VERSION(); SHOW GLOBAL VARIABLES WHERE Variable_name IN ('log_bin', 'wsrep_on')"; then
+if ! log_in "SELECT VERSION(); SHOW GLOBAL VARIABLES WHERE Variable_name IN ('datadir', 'log_bin', 'wsrep_on')"; then
   case $reply in *'ERROR 1045 '*'(using password: NO)'* | *'ERROR 1698 '*) no_credentials "$reply" ;; esac
+  case $reply in *'Access denied'* | *'Too many connections'* | *'ERROR 3159 '*) login_rejected "$reply" ;; esac
   failed "$reply"
 fi
 tab=$(printf '\t')
@@ -51,6 +52,10 @@ case $server_info in
       WHERE TABLE_SCHEMA NOT IN ('mysql', 'information_schema', 'performance_schema') LIMIT 5000) AS listed
     WHERE ENGINE NOT IN ('InnoDB', 'MEMORY', 'BLACKHOLE', 'FEDERATED');" ;;
 esac
+# An upgrade of MariaDB writes the files of the system tables again, but not that of their database.
+case $server_info in *MariaDB*) first_file=mysql/db.opt ;; *) first_file=auto.cnf ;; esac
+after_datadir=${server_info#*datadir"$tab"}
+find_older_directory "${after_datadir%%[!A-Za-z0-9_./-]*}" "$first_file" ibdata1
 # Without these settings, a Galera member without quorum refuses the queries.
 case $server_info in *"wsrep_on${tab}ON"*) session_settings="$session_settings SET SESSION wsrep_sync_wait = 0, wsrep_dirty_reads = ON;" ;; esac
 case $server_info in *"log_bin${tab}ON"*) logs="SHOW BINARY LOGS; SELECT 'binlog' AS kubectl_stateful; $binlog;" ;; *) logs= ;; esac
@@ -91,13 +96,16 @@ SHOW GLOBAL VARIABLES WHERE Variable_name LIKE 'rpl_semi_sync_%_enabled' OR Vari
   'max_connections', 'innodb_buffer_pool_size',
   'log_bin', 'log_slave_updates', 'log_replica_updates', 'gtid_mode', 'gtid_executed', 'gtid_purged',
   'gtid_current_pos', 'gtid_slave_pos', 'gtid_binlog_pos', 'gtid_binlog_state', 'gtid_strict_mode', 'datadir', 'group_replication_group_name',
-  'group_replication_single_primary_mode', 'clone_buffer_size', 'secure_file_priv', 'tx_read_only', 'transaction_read_only',
+  'group_replication_single_primary_mode', 'clone_buffer_size', 'performance_schema', 'secure_file_priv', 'tx_read_only', 'transaction_read_only',
   'persisted_globals_load', 'event_scheduler', 'wsrep_on', 'wsrep_node_name', 'wsrep_cluster_name');
 SELECT 'options' AS kubectl_stateful;
 $options
 SELECT 'events' AS kubectl_stateful;
 SELECT LEFT(SHA2(CONCAT(HEX(EVENT_SCHEMA), '.', HEX(EVENT_NAME)), 256), 12) AS id, CONCAT(EVENT_SCHEMA, '.', EVENT_NAME) AS name,
-  STATUS = 'ENABLED' AS is_enabled FROM information_schema.events WHERE STATUS <> 'DISABLED' ORDER BY 2, 1;
+  STATUS = 'ENABLED' AS is_enabled, DEFINER AS definer, CHARACTER_SET_CLIENT AS character_set, COLLATION_CONNECTION AS collation_name
+  FROM information_schema.events WHERE STATUS <> 'DISABLED' ORDER BY 2, 1;
+SELECT 'directory' AS kubectl_stateful;
+SELECT 'older' AS Variable_name, '$older_directory' AS Value;
 SELECT 'copy' AS kubectl_stateful;
 $copy
 SELECT 'logs' AS kubectl_stateful;

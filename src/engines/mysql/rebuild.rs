@@ -1,9 +1,11 @@
 //! A member on new volumes: a helper pod makes a physical copy of the primary, and then the member
 //! replicates from there.
 
+use super::completeness::skipped;
 use super::configuration::configure_copy;
+use super::findings::errant_transactions;
 use super::operations;
-use super::probed_pod::ProbedPods;
+use super::probed_pod::{ProbedPod, ProbedPods, source};
 use super::promotion::steps;
 use super::server::Server;
 use crate::engine::{
@@ -11,7 +13,7 @@ use crate::engine::{
 };
 use crate::model::{Authority, Objection, Rule};
 use crate::phrase::Quote;
-use crate::plan::{AppliedWhen, Step, Timeout, Undo};
+use crate::plan::{AppliedWhen, Operation, Process, Step, Timeout, Undo};
 
 /// The first version of MySQL with the clone plugin.
 const FIRST_WITH_CLONE: &[u32] = &[8, 0, 17];
@@ -86,20 +88,50 @@ fn check_copy(answers: &ProbeAnswers<'_>) -> Option<Objection> {
         return None;
     }
 
+    let why = why_no_clone(server)?;
+    if server.variable("performance_schema") != Some("OFF") {
+        return None;
+    }
+    refuse(
+        format!("{why}, and {name} cannot send its files without the Performance Schema"),
+        "start the servers with performance_schema=ON",
+    )
+}
+
+/// Why the files of MySQL must be copied under a read lock.
+fn why_no_clone(server: &Server) -> Option<String> {
     if server
         .release()
         .is_some_and(|release| release.as_slice() < FIRST_WITH_CLONE)
     {
-        return refuse(
-            format!("{name} cannot be cloned: CLONE needs MySQL 8.0.17"),
-            "check that the template copies the primary onto an empty volume",
-        );
+        return Some("CLONE needs MySQL 8.0.17".to_owned());
     }
     let tables = Quote::new(server.not_cloned.as_deref()?);
-    refuse(
-        format!("CLONE copies only InnoDB, and would leave these tables empty: {tables}"),
-        "run `ALTER TABLE ... ENGINE=InnoDB` for them on the primary",
-    )
+    Some(format!("CLONE needs ENGINE=InnoDB for {tables}"))
+}
+
+/// Whether a replica can send its files in the place of the primary, whose clients a lock would
+/// block.
+fn can_donate(probed_pods: &ProbedPods<'_>, replica: &Server, primary: &Server) -> bool {
+    let [channel] = replica.channels.as_slice() else {
+        return false;
+    };
+    let upstream = source(probed_pods, channel).and_then(ProbedPod::server);
+    let follows = upstream.is_some_and(|upstream| upstream.id == primary.id)
+        && channel.is_receiving()
+        && channel.is_applying()
+        && !replica.is_delayed();
+    let shows_own_writes = replica.executed_gtids().is_some() && replica.is_on("log_bin");
+    let has_same_data = (shows_own_writes || !replica.is_writable)
+        && channel.filters.is_empty()
+        && primary.binlog_filters.is_empty()
+        && errant_transactions(primary, replica).is_none()
+        && skipped(probed_pods, replica).is_none();
+    let is_alike = replica.release() == primary.release()
+        && ["datadir", "port", "performance_schema"]
+            .into_iter()
+            .all(|name| replica.variable(name) == primary.variable(name));
+    follows && has_same_data && is_alike
 }
 
 /// Galera fills a member by itself, once that knows that it has to join.
@@ -189,66 +221,135 @@ fn clone(
     let mut rebuild = Rebuild {
         note,
         before: Vec::from_iter(before),
-        clone: Some(copy_task(answers, primary, server, host)),
         after: [attach].into_iter().chain(last).collect(),
         ..Rebuild::default()
     };
-    if lacks_plugin(server) {
-        let [install, uninstall] = plugin_steps(primary);
-        rebuild.before.push(install);
-        rebuild.after.push(uninstall);
+    let donor = Donor {
+        member: primary,
+        server,
+        host,
+        is_replica: false,
+    };
+    if let Some(why) = why_no_clone(server) {
+        let replica = responding()
+            .filter(|(member, other)| {
+                member.name() != *name && can_donate(probed_pods, other, server)
+            })
+            .find_map(|(member, server)| {
+                let host = member.host.as_deref()?;
+                Some(Donor {
+                    member,
+                    server,
+                    host,
+                    is_replica: true,
+                })
+            });
+        let donor = replica.unwrap_or(donor);
+        rebuild.caveat = Some(donor.cost_of_lock());
+        rebuild.add_note(&format!(
+            "{why}, so {} sends its files; meanwhile SET GLOBAL changes its innodb_io_capacity, \
+             innodb_max_dirty_pages_pct and innodb_max_dirty_pages_pct_lwm",
+            donor.member.pod.name
+        ));
+        rebuild.clone = Some(donor.copy_files(answers));
+    } else {
+        rebuild.clone = Some(donor.copy_by_tool(answers));
+        if lacks_plugin(server) {
+            let [install, uninstall] = plugin_steps(primary);
+            rebuild.before.push(install);
+            rebuild.after.push(uninstall);
+        }
     }
     rebuild.after.extend(configure_copy(answers, primary, name));
     Ok(rebuild)
 }
 
-/// The work of the helper pod, which reaches the primary at `host`.
-fn copy_task(
-    answers: &ProbeAnswers<'_>,
-    primary: &MemberServer,
-    server: &Server,
-    host: &str,
-) -> HelperTask {
-    let port = server.variable("port").unwrap_or("3306");
-    let task = |tool: &str, operation, input| {
+/// The member that a helper pod copies.
+struct Donor<'a> {
+    member: &'a MemberServer,
+    server: &'a Server,
+    host: &'a str,
+    is_replica: bool,
+}
+
+impl Donor<'_> {
+    fn copy_by_tool(&self, answers: &ProbeAnswers<'_>) -> HelperTask {
+        if self.server.is_mariadb() {
+            return self.task(
+                "mariadb-backup",
+                operations::CLONE_MARIADB.with(&[self.host, self.port()]),
+                self.member.process(operations::SEND_BACKUP.with(&[])),
+            );
+        }
+
+        let definition = if self.copy_starts_writable(answers) {
+            operations::CLONE_WRITABLE
+        } else {
+            operations::CLONE
+        };
+        let plugin = if lacks_plugin(self.server) {
+            "temporary"
+        } else {
+            "permanent"
+        };
+        self.task(
+            "CLONE",
+            definition.with(&[self.host, self.port(), plugin]),
+            steps::helper_input(self.member),
+        )
+    }
+
+    fn copy_files(&self, answers: &ProbeAnswers<'_>) -> HelperTask {
+        let definition = if self.copy_starts_writable(answers) {
+            operations::CLONE_FILES_WRITABLE
+        } else {
+            operations::CLONE_FILES
+        };
+        let role = if self.is_replica {
+            "replica"
+        } else {
+            "primary"
+        };
+        self.task(
+            "files, read lock",
+            definition.with(&[self.host, self.port()]),
+            self.member.process(operations::SEND_FILES.with(&[role])),
+        )
+    }
+
+    /// `send-files.sh` has the limit.
+    fn cost_of_lock(&self) -> String {
+        let name = &self.member.pod.name;
+        if self.is_replica {
+            format!("{name} applies no transactions at the end of the copy (SQL thread stopped)")
+        } else {
+            format!("WRITES WAIT on {name} at the end of the copy (read lock, limit: about 15 s)")
+        }
+    }
+
+    /// A template that sets the roles also decides whether a replica is read-only, and its start
+    /// scripts may write.
+    fn copy_starts_writable(&self, answers: &ProbeAnswers<'_>) -> bool {
+        matches!(answers.topology.authority, Authority::Template(_))
+            || !self.server.can_persist_read_only()
+    }
+
+    fn port(&self) -> &str {
+        self.server.variable("port").unwrap_or("3306")
+    }
+
+    fn task(&self, tool: &str, operation: Operation, input: Process) -> HelperTask {
         let description = format!(
             "clone {} onto the new volume in a helper pod ({tool})",
-            primary.pod.name
+            self.member.pod.name
         );
         HelperTask {
             input: Some(input),
-            port: port.parse().ok(),
+            port: self.port().parse().ok(),
             timeout: Rebuild::TIMEOUT,
             ..HelperTask::alone(description, operation)
         }
-    };
-    if server.is_mariadb() {
-        return task(
-            "mariadb-backup",
-            operations::CLONE_MARIADB.with(&[host, port]),
-            primary.process(operations::SEND_BACKUP.with(&[])),
-        );
     }
-
-    // A template that sets the roles also decides whether a replica is read-only, and its start
-    // scripts may write.
-    let is_writable = matches!(answers.topology.authority, Authority::Template(_))
-        || !server.can_persist_read_only();
-    let definition = if is_writable {
-        operations::CLONE_WRITABLE
-    } else {
-        operations::CLONE
-    };
-    let plugin = if lacks_plugin(server) {
-        "temporary"
-    } else {
-        "permanent"
-    };
-    task(
-        "CLONE",
-        definition.with(&[host, port, plugin]),
-        steps::helper_input(primary),
-    )
 }
 
 /// Whether MySQL runs without the clone plugin, which defines this variable.
@@ -265,9 +366,7 @@ fn plugin_steps(primary: &MemberServer) -> [Step; 2] {
         )
     };
     let revert = Undo::by(effect("uninstall"), AppliedWhen::Idempotent, Vec::new());
-    let not_needed = Undo::NotNeeded {
-        why: "the plugin is no longer needed".to_owned(),
-    };
+    let not_needed = Undo::not_needed("the plugin is no longer needed");
     [
         Step::idempotent(effect("install"), revert, PLUGIN_TIMEOUT),
         Step::idempotent(effect("uninstall"), not_needed, PLUGIN_TIMEOUT),

@@ -4,12 +4,15 @@ use std::collections::BTreeMap;
 
 use super::channel::Channel;
 use super::consumers::DumpThread;
+use super::enabling::Enabling;
 use super::history::Gtids;
 use super::preconditions::SlowSession;
 use super::result_tables::{ResultTables, Row, cell, filters};
 use crate::engine::answer;
 use crate::engine::script::probe_argv;
-use crate::model::{Connections, ContainerName, Known, Pod, Probe, ProbeOutput, Sessions};
+use crate::model::{
+    Connections, ContainerName, Known, OlderDirectory, Pod, Probe, ProbeOutput, Sessions,
+};
 
 /// Identifies the answer of this probe.
 pub(super) const ID: &str = "mysql";
@@ -18,6 +21,7 @@ pub(super) const ID: &str = "mysql";
 const SCRIPT: &str = concat!(
     include_str!("../env_or_file.sh"),
     include_str!("client.sh"),
+    include_str!("../older_directory.sh"),
     include_str!("probe.sh")
 );
 
@@ -64,6 +68,7 @@ pub(super) struct Server {
     pub(super) not_cloned: Option<String>,
     /// Whether its image is known to lack `mariadb-backup`; MariaDB only.
     pub(super) lacks_backup: bool,
+    pub(super) older_directory: Option<OlderDirectory>,
     /// Client sessions by state, without our own.
     sessions: BTreeMap<String, u32>,
     /// Home directory of the server process, if it reads option files there and no argument
@@ -86,6 +91,8 @@ pub(super) struct Event {
     pub(super) name: String,
     /// If not, it is disabled as on a replica.
     pub(super) is_enabled: bool,
+    /// `None` if a name is not safe in a command line.
+    pub(super) enabling: Option<Enabling>,
 }
 
 /// A row of `replication_group_members`.
@@ -138,6 +145,7 @@ impl Server {
         // Older snapshots do not have this table.
         let options = tables.pairs("options").unwrap_or_default();
         let option = |name: &str| cell(&options, &[name]).map(str::to_owned);
+        let directory = tables.pairs("directory").unwrap_or_default();
         let copy = tables.pairs("copy").unwrap_or_default();
         Ok(Self {
             id: required("server_id")?
@@ -190,6 +198,7 @@ impl Server {
             privileged_users: option("privileged_users").map(|users| identifiers(&users)),
             not_cloned: cell(&copy, &["not_cloned"]).map(answer::one_line),
             lacks_backup: copy.contains_key("lacks_backup"),
+            older_directory: cell(&directory, &["older"]).and_then(OlderDirectory::parse),
             home: option("home"),
             variables,
         })
@@ -312,6 +321,11 @@ impl Server {
             .is_some_and(|home| self.variable("datadir").map(path) == Some(home))
     }
 
+    /// Whether an error has stopped its replication.
+    pub(super) fn has_failed_applier(&self) -> bool {
+        self.channels.iter().any(Channel::has_failed_applier)
+    }
+
     /// Whether it is a replica with a configured delay.
     pub(super) fn is_delayed(&self) -> bool {
         self.channels
@@ -410,6 +424,7 @@ fn event(row: &Row) -> Option<Event> {
         id: cell(row, &["id"])?.to_owned(),
         name: answer::identifier(cell(row, &["name"])?),
         is_enabled: cell(row, &["is_enabled"])? == "1",
+        enabling: Enabling::read(row),
     })
 }
 
@@ -450,6 +465,11 @@ fn sessions(row: &Row) -> Option<(String, u32)> {
 impl Server {
     /// Describes the transactions that another primary lacks.
     pub(super) fn unshared(&self, other: &Self) -> Option<String> {
+        // Without a binary log, writes get no GTIDs. With one `server_id`, different writes get the
+        // same in MariaDB.
+        if !self.is_on("log_bin") || self.is_mariadb() && self.id == other.id {
+            return None;
+        }
         let gtids = self.difference(other)?;
         Some(match gtids.count() {
             _ if gtids.is_empty() => "no transaction".to_owned(),

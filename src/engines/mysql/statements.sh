@@ -71,8 +71,12 @@ make_writable() {
 set_variables() {
   while [ "$#" -gt 1 ]; do
     variable=$1 new_value=$2
-    exists=$(sql "SHOW GLOBAL VARIABLES LIKE '$variable';")
-    if [ -n "$exists" ]; then sql "$set_global $variable = $new_value;"; fi
+    variable_row=$(sql "SHOW GLOBAL VARIABLES LIKE '$variable';")
+    # After a needless SET GLOBAL, a value of the template would count as one that a restart loses.
+    case $set_global:$variable_row in
+      *: | 'SET GLOBAL':*"$new_value") ;;
+      *) sql "$set_global $variable = $new_value;" ;;
+    esac
     shift 2
   done
 }

@@ -842,7 +842,7 @@ fn a_refused_password_is_unknown_with_the_servers_error() {
     let stderr =
         "ERROR 1045 (28000): Access denied for user 'root'@'localhost' (using password: YES)\n";
     let refused = Answer::Ended {
-        exit_code: 1,
+        exit_code: 76,
         stdout: String::new(),
         stderr: stderr.to_owned(),
     };
@@ -851,7 +851,7 @@ fn a_refused_password_is_unknown_with_the_servers_error() {
         probe_result("db-1", server::ID, refused),
     ];
     let topology = read(&MYSQL, &pods(), &outputs);
-    let why = format!("exit code 1: \"{}\"", stderr.trim());
+    let why = format!("exit code 76: \"{}\"", stderr.trim());
     let expected = Member {
         rejects_login: true,
         ..Member::unknown("db-1".into(), &why)

@@ -30,6 +30,7 @@ pub(super) fn topology(probed_pods: &ProbedPods<'_>) -> Topology {
     Topology {
         authority: Authority::Unknown,
         has_lost_majority: false,
+        separation: None,
         version: version(
             probed_pods,
             primary.as_ref().ok().map(|(_, server)| *server),
@@ -128,6 +129,8 @@ fn member(
             .filter(|position| !position.is_empty()),
         sessions: server.count_sessions(),
         data_directory: server.variable("datadir").map(str::to_owned),
+        older_directory: server.older_directory.clone(),
+        is_standalone: is_standalone(probed_pods, server),
         followers: Some(followers(probed_pods, server)),
         ..Member::unknown(probed.pod.name(), "")
     };
@@ -149,6 +152,23 @@ fn member(
         member.sync = primary.as_ref().ok().map(|_| sync_state(server, sync));
     }
     member
+}
+
+/// Whether a server shows no trace of replication.
+fn is_standalone(probed_pods: &ProbedPods<'_>, server: &Server) -> bool {
+    if !server.channels.is_empty()
+        || !server.registered.is_empty()
+        || server.variable("gtid_slave_pos").is_some()
+    {
+        return false;
+    }
+    match server.executed_gtids() {
+        Some(gtids) => gtids.without_origin(server.uuid(), server.id).is_empty(),
+        // Without GTIDs, a former replica keeps no trace. So replication must be impossible.
+        None => {
+            !server.is_on("log_bin") || probed_pods.servers().all(|other| other.id == server.id)
+        }
+    }
 }
 
 /// Whether the channels of a member confirm that it is a replica of `server`. Its registration

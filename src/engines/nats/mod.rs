@@ -14,6 +14,7 @@ mod topology;
 mod tests;
 
 use crate::engine::condition::{WithId, judge};
+use crate::engine::data_directory::DataFormat;
 use crate::engine::fingerprint::Fingerprint;
 use crate::engine::{Engine, LeaderTransfer, RemovalMethod, Resync};
 
@@ -54,5 +55,6 @@ pub(super) const ENGINE: Engine = Engine {
     role_probes: &[server::ID],
     operations: removal::OPERATIONS,
     peer_ports: &[6222],
+    data_format: Some(DataFormat::Files),
     ..Engine::UNKNOWN
 };

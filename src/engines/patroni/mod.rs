@@ -67,6 +67,7 @@ pub(super) const ENGINE: Engine = Engine {
     }),
     precondition_probe: postgres::ENGINE.precondition_probe,
     role_probes: &[postgres::PROBE_ID],
+    clients: postgres::ENGINE.clients,
     console: postgres::ENGINE.console,
     operations: operations::OPERATIONS,
     copies: Copies {

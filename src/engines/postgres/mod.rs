@@ -6,6 +6,7 @@
 
 mod addition;
 mod archive;
+mod clients;
 mod configuration;
 mod findings;
 mod operations;
@@ -24,19 +25,20 @@ mod topology;
 mod tests;
 
 use crate::engine::condition::judge;
+use crate::engine::data_directory::DataFormat;
 use crate::engine::fingerprint::Recognition;
 use crate::engine::script::console_argv;
 use crate::engine::{
     AdditionMethod, Engine, Evidence, FixedSettings, Joining, Operations, ProbeAnswers, Promoter,
     RemovalMethod, Restart, Resync,
 };
-use crate::model::{ContainerName, Pod, PodName, ProbeOutput, Topology, Workload};
+use crate::model::{ContainerName, DumpMethod, Pod, PodName, ProbeOutput, Topology, Workload};
 pub(super) use archive::{archive_before_rebuild, archive_before_stop, archive_findings};
 #[cfg(test)]
 pub(super) use promotion::PROMOTION_PROBES;
 pub(super) use promotion::{
-    Failover, METHODS, PromotionCheck, describe_data_loss, measure_data_loss, plan_election,
-    plan_failover, plan_switchover, wal_readers,
+    Failover, METHODS, PromotionCheck, complete_patroni_switchover, describe_data_loss,
+    measure_data_loss, plan_election, plan_failover, plan_switchover, wal_readers,
 };
 pub(super) use recognise::container;
 pub(super) use removal::{RemovalCheck, objections, streaming_check};
@@ -54,6 +56,7 @@ const CONSOLE: &[&str] = &[
 pub(super) const ENGINE: Engine = Engine {
     name: "postgres",
     title: "PostgreSQL",
+    data_format: Some(DataFormat::Postgres),
     is_verified: true,
     has_postgres_poolers: true,
     recognition: &Characteristics,
@@ -73,6 +76,11 @@ pub(super) const ENGINE: Engine = Engine {
     }),
     precondition_probe: Some(preconditions::probe),
     role_probes: &[PROBE_ID],
+    clients: clients::CLIENTS,
+    dump: Some(DumpMethod {
+        program: "pg_dumpall",
+        extension: "sql",
+    }),
     console: |_, _, words| Some(console_argv(CONSOLE, words)),
     operations: Operations {
         pipes: operations::PIPES,

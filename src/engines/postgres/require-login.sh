@@ -23,6 +23,8 @@ require_login() {
   case $named_user:$login_errors in
     :*'role "postgres" does not exist'*) no_setting POSTGRES_USER ;;
     *'no password supplied'*) no_credentials "$login_errors" ;;
+    *'authentication failed'* | *pg_hba.conf* | *'FATAL:  role "'* | *'too many c'* | *'remaining connection slots'*)
+      login_rejected "$login_errors" ;;
   esac
   printf %s "$login_errors" >&2
   exit 2

@@ -18,6 +18,8 @@ const SCRIPT: &str = concat!(
     include_str!("../env_or_file.sh"),
     include_str!("server.sh"),
     include_str!("require-login.sh"),
+    include_str!("../older_directory.sh"),
+    include_str!("older-directory.sh"),
     include_str!("probe.sh")
 );
 
@@ -41,6 +43,8 @@ pub(in crate::engines) struct Server {
     pub(super) version: String,
     /// Start time, in seconds since 1970.
     pub(super) started: Option<i64>,
+    /// The result of `older_directory.sh`.
+    pub(super) older_directory: Option<String>,
     /// The user of the query.
     pub(super) user: String,
     /// Whether that user can read all statistics, including other users' sessions.

@@ -29,9 +29,19 @@ fi
 container_password=${PGPASSWORD-}
 if [ -n "$password" ]; then export PGPASSWORD="$password"; fi
 named_user=$user user=${user:-postgres} login_database=postgres host=''
+loopback_ssl=prefer rejected_login='' rejection=''
+if [ "${first_login-}" = rejected ]; then rejected_login=$user:${PGPASSWORD-} rejection='password authentication failed'; fi
+is_password_rejected() { [ "$rejected_login" = "$user:${PGPASSWORD-}" ]; }
+# Keeps the password from being sent again if the error $1 is about it. Another access rule may need none.
+note_rejection() {
+  case $1 in *'password authentication failed'* | *'LDAP authentication failed'* | *'PAM authentication failed'*)
+    rejected_login=$user:${PGPASSWORD-} rejection=$1 ;;
+  esac
+}
 # Runs psql on $host, or else on the socket. No certificate is valid for the loopback address.
 login_psql() (
-  if [ "$host" = 127.0.0.1 ]; then export PGSSLMODE=prefer; fi
+  if [ "$host" = 127.0.0.1 ]; then export PGSSLMODE="$loopback_ssl"; fi
+  if is_password_rejected; then unset PGPASSWORD && export PGPASSFILE=/nonexistent; fi
   PGDATABASE=$login_database exec psql -XAtqw ${host:+-h "$host"} -U "$user" "$@"
 )
 # Sets $unquoted to the first value in $1, without its quotes and escapes, and $unread to the rest.
@@ -67,14 +77,21 @@ read_saved_conninfo() {
 }
 # Logs in as $user, and sets $superuser to that role if it is one, or else to the one of initdb.
 # Some servers accept root over TCP only, and some have no database postgres.
+# With sslmode=prefer, libpq would send a rejected password twice.
 try_login() {
-  for host in 127.0.0.1 ''; do
+  for loopback_ssl in disable require ''; do
+    host=${loopback_ssl:+127.0.0.1}
     for login_database in postgres template1 ${POSTGRES_DB:+"$POSTGRES_DB"}; do
       login_code=0
       # Only a superuser may set the options of a change.
       login_reply=$(PGOPTIONS='-c statement_timeout=4000 -c search_path=pg_catalog' login_psql -c "SELECT 'superuser=' || rolname FROM pg_roles
         WHERE oid = 10 OR rolsuper AND rolname = current_user ORDER BY oid DESC LIMIT 1" 2>&1 </dev/null) || login_code=$?
       if [ "$login_code" = 0 ]; then superuser=${login_reply##*superuser=} && return; fi
+      case $login_reply in
+        *'not support SSL'*) break ;;
+        *'no password supplied'*) if is_password_rejected; then break; fi ;;
+      esac
+      note_rejection "$login_reply"
       login_errors="$login_errors$login_reply
 "
       case $login_reply in
@@ -89,7 +106,8 @@ try_login() {
 # Sets $host, $user and $login_database after the usual login has failed, or else $login_errors.
 # A standby needs no variable with the superuser, but its role for replication can look that up.
 find_login() {
-  login_errors=
+  login_errors=${rejection:+"$rejection
+"}
   if try_login; then return; fi
   case $named_user:$login_errors in :*'role "'* | :*password* | :*'for user "'*) ;; *) return 1 ;; esac
 

@@ -3,6 +3,7 @@
 use super::server::{Server, SlotRow};
 use super::topology::{ProbedPod, ProbedPods, slot_consumer};
 use crate::engine::answer::one_line;
+use crate::model::in_same_statefulset;
 use crate::phrase::list;
 
 /// Lists the lasting slots of a server that belong to no member.
@@ -42,12 +43,7 @@ fn uses(probed: &ProbedPod<'_>, slot: &str) -> bool {
 
 /// Whether a slot has the name of a pod, with any ordinal.
 fn is_named_like(probed: &ProbedPod<'_>, slot: &str) -> bool {
-    let prefix = without_ordinal(probed.name()).replace('-', "_");
-    without_ordinal(slot) == prefix
-}
-
-pub(super) fn without_ordinal(name: &str) -> &str {
-    name.trim_end_matches(|letter: char| letter.is_ascii_digit())
+    in_same_statefulset(probed.name(), &slot.replace('_', "-"))
 }
 
 /// Finds the slot that the primary has for a member which does not stream. An installation may

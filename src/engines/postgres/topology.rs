@@ -8,8 +8,8 @@ use super::{findings, sync};
 use crate::engine::answer::{identifier, one_line};
 use crate::engine::probed;
 use crate::model::{
-    Authority, Known, Lag, Member, Objection, Pod, PodName, ProbeOutput, Role, Rule, Slot,
-    SyncRule, SyncState, Topology,
+    Authority, Known, Lag, Member, Objection, OlderDirectory, Pod, PodName, ProbeOutput, Role,
+    Rule, Slot, SyncRule, SyncState, Topology,
 };
 
 /// Programs that read WAL from a server without being standbys.
@@ -94,6 +94,7 @@ pub(in crate::engines) fn topology(probed_pods: &ProbedPods<'_>) -> Topology {
     let mut topology = Topology {
         authority: Authority::Unknown,
         has_lost_majority: false,
+        separation: None,
         version: version(probed_pods, &primary),
         members: members.collect(),
         slots: probed_pods
@@ -210,6 +211,14 @@ fn member(
         connections: server.connections(),
         system_id: server.system_identifier.clone(),
         data_directory: server.settings.data_directory.clone(),
+        older_directory: server
+            .older_directory
+            .as_deref()
+            .and_then(OlderDirectory::parse),
+        is_standalone: !server.in_recovery
+            && server.timeline() == Some(1)
+            && !server.standbys.iter().any(|row| is_member(server, row))
+            && server.slots.iter().all(|slot| slot.slot_type != "physical"),
         // initdb puts its time into the upper half.
         initialised: server
             .system_identifier

@@ -20,8 +20,8 @@ expect_ok() {
 # CONFIG SET, a value from an argument could not be distinguished from a change in memory.
 record_start() {
   if [ -e "$state.start" ] || may_have_run 'config|set'; then return; fi
-  start_settings=$(cli --no-raw "$config" GET '*' </dev/null) || again "its settings could not be read"
-  printf '%s\n' "$start_settings" | as_settings | while read -r name value; do
+  read_settings "$config" || again "its settings could not be read"
+  printf '%s\n' "$settings" | while read -r name value; do
     case $name in *pass | *auth) ;; *) printf '%s\n' "$name $value" ;; esac
   done >"$state.new" || return 0
   mv "$state.new" "$state.start"

@@ -38,7 +38,10 @@ log_in_as() {
   unset REDISCLI_AUTH VALKEYCLI_AUTH
   if [ -n "$2" ]; then export REDISCLI_AUTH="$2" VALKEYCLI_AUTH="$2"; fi
 }
-log_in_as '' "$password"
+case $server_kind:${first_login-} in
+  server:rejected) log_in_as '' '' ;;
+  *) log_in_as '' "$password" ;;
+esac
 # Do not leave clients behind if the server hangs.
 with_timeout='' host='' socket='' directives=''
 if command -v timeout >/dev/null 2>&1; then with_timeout='timeout 20'; fi
@@ -68,7 +71,7 @@ cli() {
 print_reply() {
   case $1 in
     '') exit 1 ;;
-    *NOAUTH*) if [ -z "$password" ]; then no_credentials 'NOAUTH: the container has no REDIS_PASSWORD'; fi; exit 1 ;;
+    *NOAUTH*) if [ -z "$password" ]; then no_credentials 'NOAUTH: the container has no REDIS_PASSWORD'; fi; login_rejected 'WRONGPASS: authentication failed' ;;
   esac
   printf '%s\n' "$1"
 }

@@ -53,9 +53,12 @@ find_address() {
 # Keeps the user $1 and the password $2 if the server accepts them.
 try_login() {
   [ -n "$2" ] || return 1
+  case $tried_logins in *"$newline${1:-default} $2$newline"*) return 1 ;; esac
+  tried_logins="$tried_logins${1:-default} $2$newline"
   case $(log_in_as "$1" "$2" && cli ROLE 2>&1 </dev/null) in *master* | *slave*) ;; *) return 1 ;; esac
   password=$2
   log_in_as "$1" "$2"
+  if [ -n "${first_login-}" ]; then echo 'the first login was rejected' >&2; fi
 }
 # Prints `USER PASSWORD` for the first user with all commands in the files. It may have only a hash.
 print_administrator() {
@@ -66,6 +69,7 @@ print_administrator() {
   done
 }
 find_login() {
+  tried_logins="${newline}default $password$newline"
   account=$(env_or_file REDIS_USERNAME VALKEY_USERNAME REDIS_USER VALKEY_USER)
   if [ -n "$account" ] && try_login "$account" "$password"; then return; fi
   secret=$(configured requirepass) || true
@@ -76,7 +80,7 @@ find_login() {
   if try_login "${account%% *}" "${account#* }"; then return; fi
   # The error of the next command distinguishes a rejected password from a missing one.
   password=${password:-$secret}
-  log_in_as '' "$password"
+  if [ -n "${first_login-}" ]; then log_in_as '' ''; else log_in_as '' "$password"; fi
 }
 if [ "$server_kind" = server ]; then
   # A client that has timed out prints nothing.

@@ -1,6 +1,19 @@
 # Reads configuration files. The arguments of a server cannot be read: it overwrites them with its title.
 newline='
 '
+# Calls the function $1 with each line of the text $2 that is not empty. A pipe into `read` would
+# cost two processes, and a system call for each byte.
+each_line() {
+  usual_ifs=$IFS IFS=$newline
+  set -f
+  for text_line in $2; do
+    IFS=$usual_ifs
+    set +f
+    "$1" "$text_line"
+  done
+  IFS=$usual_ifs
+  set +f
+}
 # Prints `FILE NAME VALUE` for each directive of the file $1 and of its includes; $2 is their depth.
 # The name `rewritten` marks the lines that CONFIG REWRITE has appended.
 print_directives() {
@@ -22,13 +35,12 @@ unquoted() {
 }
 # Prints the last value in $directives of the directive $1, or of its alias $2. Fails if there is none.
 configured() {
-  printf '%s\n' "$directives" | {
-    found=
-    while read -r _ name value; do
-      if [ "$name" = "$1" ] || [ "$name" = "${2:-$1}" ]; then found=$value; fi
-    done
-    [ -n "$found" ] && unquoted "$found"
-  }
+  directive_name=$1 directive_alias=${2:-$1} directive_value=''
+  each_line match_directive "$directives"
+  [ -n "$directive_value" ] && unquoted "$directive_value"
+}
+match_directive() {
+  case ${1#* } in "$directive_name "* | "$directive_alias "*) directive_value=${1#* * } ;; esac
 }
 # Sets $directives from the usual places, for a server that cannot be queried yet.
 guess_directives() {

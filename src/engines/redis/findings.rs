@@ -8,7 +8,7 @@ use super::topology::{ProbedPod, ProbedPods};
 use crate::engine::answer::identifier;
 use crate::engine::voting_group::is_majority;
 use crate::model::Request;
-use crate::model::{Call, Code, Command, Finding, Known, Severity, Workload};
+use crate::model::{Call, Code, Command, Finding, Known, Severity, Variant, Workload};
 use crate::phrase::{command, count, few};
 
 fn pod_finding(
@@ -139,6 +139,7 @@ fn persistence_failed(probed: &ProbedPod<'_>, server: &Server) -> Option<Finding
             "could not write to disk",
             why,
         )
+        .variant((operation != "BGSAVE").then_some(Variant::AppendOnly))
         .evidence(format!("{operation} failed")),
     )
 }

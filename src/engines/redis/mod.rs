@@ -5,6 +5,7 @@
 //! sentinels only add whether a failover is possible. `tests/data/redis` was recorded from Redis
 //! 7.0.15 and Valkey 8.1.
 
+mod clients;
 mod cluster;
 mod cluster_removal;
 mod configuration;
@@ -29,12 +30,13 @@ mod topology;
 mod tests;
 
 use crate::engine::condition::{WithId, judge};
+use crate::engine::data_directory::DataFormat;
 use crate::engine::script::console_argv;
 use crate::engine::{
     AdditionMethod, Copies, Engine, FixedSettings, FollowEmpty, Operations, Promoter,
     RemovalMethod, Restart, Resync,
 };
-
+use crate::model::DumpMethod;
 pub(crate) use probe::has_withheld_password;
 pub(crate) use recognise::runs_sentinel;
 
@@ -57,6 +59,7 @@ const CONSOLE: &[&str] = &[
 pub(super) const ENGINE: Engine = Engine {
     name: "redis",
     title: "Redis",
+    data_format: Some(DataFormat::Redis),
     is_verified: true,
     recognition: &recognise::FINGERPRINT,
     probes: |_, pod, container| probe::probes(pod, container),
@@ -72,6 +75,7 @@ pub(super) const ENGINE: Engine = Engine {
     configurator: Some(configuration::CONFIGURATOR),
     restart: Restart {
         maintenance: persistence::before_stop,
+        reconnect: persistence::after_start,
         risk: resync::restart_risk,
         member_notes: consumers::restart_notes,
         ..Restart::PLAIN
@@ -88,6 +92,11 @@ pub(super) const ENGINE: Engine = Engine {
         ..Promoter::new(promotion::METHODS, 6379)
     }),
     role_probes: &[probe::ID],
+    clients: clients::CLIENTS,
+    dump: Some(DumpMethod {
+        program: "redis-cli --rdb -",
+        extension: "rdb",
+    }),
     console: |_, _, words| Some(console_argv(CONSOLE, &[&["server"], words].concat())),
     operations: Operations {
         pipes: operations::PIPES,

@@ -6,6 +6,13 @@ use crate::engine::operation::{Definition, operations};
 use crate::engine::script::change_argv;
 use crate::plan::HELPER_INPUT;
 
+const CHANGE: &str = concat!(include_str!("settings.sh"), include_str!("change.sh"));
+const DATA_FILES: &str = include_str!("data-files.sh");
+const ENTRIES: &str = concat!(
+    include_str!("configuration/tables.sh"),
+    include_str!("configuration/values.sh")
+);
+
 operations! {
     REJOIN = "redis.rejoin-cluster" (Host, Word, Optional(&Word))
         => |args| server(include_str!("rejoin.sh"), args);
@@ -28,8 +35,7 @@ operations! {
         => |args| server(include_str!("configuration/discard.sh"), args);
     SAVE_CONFIGURATION = "redis.save-configuration" (Word) [Word]
         => |args| with_entries(include_str!("configuration/save.sh"), args);
-    RESTORE_CONFIGURATION = "redis.restore-configuration" ()
-        => |args| with_entries(include_str!("configuration/restore.sh"), args);
+    RESTORE_CONFIGURATION = "redis.restore-configuration" () => restore;
     MARK_CONFIG = "redis.mark-config" ()
         => |args| server(include_str!("promotion/mark-config.sh"), args);
     CLEAN_CONFIG = "redis.clean-config" ()
@@ -77,6 +83,14 @@ operations! {
     WRITE_AOF = "redis.write-aof" () => |args| server(include_str!("promotion/write-aof.sh"), args);
     SAVE_AT_SHUTDOWN = "redis.save-at-shutdown" ()
         => |args| server(include_str!("save-at-shutdown.sh"), args);
+    DROP_SPARE = "redis.drop-spare" ()
+        => |args| server(&[DATA_FILES, include_str!("drop-spare.sh")].concat(), args);
+    WRITE_SPARE = "redis.write-spare"
+        (OneOf(&["aof", "snapshot"]), OneOf(&["required", "optional"]))
+        => |args| server(&[DATA_FILES, include_str!("write-spare.sh")].concat(), args);
+    CHECK_KEYS = "redis.check-keys"
+        (Text, OneOf(&["yes", "no"]), Number, OneOf(&["current", "older"]))
+        => |args| server(&[DATA_FILES, include_str!("check-keys.sh")].concat(), args);
     SET_MASTER = "redis.set-master" (Host, Number)
         => |args| server(concat!(include_str!("promotion/set-master.sh"), "ok"), args);
     UNSET_MASTER = "redis.unset-master" ()
@@ -130,11 +144,19 @@ fn after_login(text: &str, args: &[&str]) -> Vec<String> {
 }
 
 fn with_entries(text: &str, args: &[&str]) -> Vec<String> {
-    let functions = concat!(
-        include_str!("configuration/tables.sh"),
-        include_str!("configuration/values.sh")
-    );
-    server(&[functions, text].concat(), args)
+    server(&[DATA_FILES, ENTRIES, text].concat(), args)
+}
+
+fn restore(_: &[&str]) -> Vec<String> {
+    let parts = [
+        include_str!("configuration/never-fail.sh"),
+        CLIENT,
+        CHANGE,
+        DATA_FILES,
+        ENTRIES,
+        include_str!("configuration/restore.sh"),
+    ];
+    change_argv(&parts.concat(), &["server"])
 }
 
 /// A script in the container of a server, for the sentinels in other pods.
@@ -156,11 +178,6 @@ fn sentinel(text: &str, args: &[&str]) -> Vec<String> {
 }
 
 fn script(text: &str, process: &str, args: &[&str]) -> Vec<String> {
-    let parts = [
-        CLIENT,
-        include_str!("settings.sh"),
-        include_str!("change.sh"),
-        text,
-    ];
+    let parts = [CLIENT, CHANGE, text];
     change_argv(&parts.concat(), &[&[process], args].concat())
 }

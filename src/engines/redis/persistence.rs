@@ -1,12 +1,18 @@
 //! The steps after which the next start of a server finds all its data.
+//!
+//! A start loads either the snapshot or the append-only file. No probe can tell which, because a
+//! new pod may get other arguments or files. So a master writes the other kind too, as a spare,
+//! while it still serves. A spare snapshot must follow the last write and prolongs the pause, so it
+//! is left out unless something indicates a change. A last step checks which data the start has
+//! loaded, and deletes the spare file.
 //! <https://redis.io/docs/latest/operate/oss_and_stack/management/persistence/>
 
 use super::operations;
 use super::server::{NextStart, Server};
-use super::topology::{ProbedPod, read_pods};
+use super::topology::{ProbedPod, ProbedPods, read_pods};
 use crate::engine::{Maintenance, MemberServer, ProbeAnswers, RemovalRequest};
-use crate::model::Known;
-use crate::plan::{AppliedWhen, Step, Timeout, Undo};
+use crate::model::{Known, Pod, Workload};
+use crate::plan::{AppliedWhen, Effect, Step, Timeout, Undo};
 
 /// Timeout for writing all data to a file.
 const SAVE_TIMEOUT: Timeout = Timeout::seconds(600);
@@ -31,49 +37,269 @@ fn can_save(probed: &ProbedPod<'_>, server: &Server) -> bool {
     probed.pod.is_ready() && server.failed_to_write.is_none()
 }
 
-/// Makes a master write each file that its next start may load. A replica resyncs instead.
-pub(super) fn before_stop(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Maintenance {
-    let mut maintenance = Maintenance::default();
-    let probed_pods = read_pods(answers.pods, answers.outputs);
-    if let Some(probed) = probed_pods.named(request.name.as_str())
-        && let Some(server) = probed.server()
-        && let Some(member) = request.own_server(probed.pod)
-        && probed.is_master()
-        && survives_restart(probed)
-        && can_save(probed, server)
-    {
-        maintenance.before = save_before_stop(&member, server);
-    }
-    maintenance
+/// How strongly something indicates that a new pod has another `appendonly`.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum ModeChange {
+    NoSign,
+    Possible,
+    Likely,
 }
 
-fn save_before_stop(member: &MemberServer, server: &Server) -> Vec<Step> {
-    let needs_both = server.next_start == NextStart::Either;
-    if server.has_aof && !needs_both {
-        return Vec::new();
+impl ModeChange {
+    /// A new template may be the cure for a lack of memory or space, so it requires no spare file.
+    pub(super) fn need(self) -> Need {
+        match self {
+            Self::NoSign | Self::Possible => Need::Optional,
+            Self::Likely => Need::Required,
+        }
     }
+}
 
-    // A restart that does not wait for its member leaves out the steps that need an undo.
-    let undo = Undo::NotNeeded {
-        why: "a further copy on disk does no harm".to_owned(),
+pub(super) fn mode_change(
+    workload: &Workload,
+    probed: &ProbedPod<'_>,
+    probed_pods: &ProbedPods<'_>,
+) -> ModeChange {
+    let pod = probed.pod;
+    let Some(own) = probed.server() else {
+        return ModeChange::Likely;
     };
-    let mut steps = vec![Step {
-        undo: undo.clone(),
-        ..prepare_files(member, server, needs_both)
-    }];
-    if server.has_aof {
-        let effect = member.command(
-            format!("make {} save a snapshot when it stops", member.pod.name),
-            operations::SAVE_AT_SHUTDOWN.with(&[]),
-        );
-        steps.push(Step::idempotent(effect, undo, SAVE_TIMEOUT));
+    let updated = updated_members(pod, probed_pods);
+    if own.next_start != NextStart::Same
+        || updated
+            .iter()
+            .any(|(_, other)| other.has_aof != own.has_aof)
+    {
+        return ModeChange::Likely;
     }
-    // The shutdown saves again, but it is killed at the end of the grace period.
-    steps.push(save_snapshot(member));
-    steps
+
+    let is_outdated = pod
+        .revision()
+        .is_some_and(|revision| revision != workload.status.update_revision);
+    // The container may have started with a file that was edited in an emptyDir.
+    let has_restarted = pod
+        .container_states
+        .iter()
+        .any(|state| !state.init && state.restarts > 0);
+    if is_outdated || has_restarted {
+        ModeChange::Possible
+    } else {
+        ModeChange::NoSign
+    }
 }
 
-/// Must precede the other steps of this module.
+/// The members whose pods were created later from another template of the same StatefulSet. They
+/// show how that template starts a server.
+fn updated_members<'p>(pod: &Pod, probed_pods: &'p ProbedPods<'_>) -> Vec<(&'p str, &'p Server)> {
+    let set_of = |pod: &Pod| pod.meta.controller().map(|owner| owner.uid.clone());
+    let mut found = Vec::new();
+    for other in probed_pods {
+        if let Some(server) = other.server()
+            && set_of(other.pod) == set_of(pod)
+            && other.pod.revision() != pod.revision()
+            && other.pod.meta.created >= pod.meta.created
+        {
+            found.push((other.name(), server));
+        }
+    }
+    found
+}
+
+/// Why a new template would make a master look for its files elsewhere.
+pub(super) fn new_path_risk(
+    master: &ProbedPod<'_>,
+    probed_pods: &ProbedPods<'_>,
+) -> Option<String> {
+    let path = master.server()?.snapshot.value()?;
+    let (other, _) = updated_members(master.pod, probed_pods)
+        .into_iter()
+        .find(|(_, server)| server.snapshot.value().is_some_and(|new| new != path))?;
+    Some(format!(
+        "{} would not find its files: with the new template, {other} has another dir or dbfilename",
+        master.name()
+    ))
+}
+
+/// Why a new template would make a master load a file that lacks its last writes.
+pub(super) fn new_mode_risk(
+    master: &ProbedPod<'_>,
+    probed_pods: &ProbedPods<'_>,
+) -> Option<String> {
+    let own = master.server()?;
+    let keeps_both = own.has_config || (own.has_aof && own.has_save_points);
+    if keeps_both && can_save(master, own) {
+        return None;
+    }
+    let (other, _) = updated_members(master.pod, probed_pods)
+        .into_iter()
+        .find(|(_, server)| server.has_aof != own.has_aof)?;
+    Some(format!(
+        "{} cannot save its last writes for the new template, with which {other} has another \
+         appendonly",
+        master.name()
+    ))
+}
+
+/// Whether the kind of file that a server does not load at present gets its last write.
+#[derive(Clone, Copy)]
+pub(super) enum Spare {
+    Current,
+    Older,
+}
+
+/// Whether a run stops if the spare file cannot be written.
+#[derive(Clone, Copy)]
+pub(super) enum Need {
+    Required,
+    Optional,
+}
+
+/// The steps around the restart of a master. A replica resyncs instead.
+#[derive(Default)]
+struct MasterRestart {
+    maintenance: Maintenance,
+    check: Option<Step>,
+}
+
+impl MasterRestart {
+    fn of(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Option<Self> {
+        let probed_pods = read_pods(answers.pods, answers.outputs);
+        let probed = probed_pods.named(request.name.as_str())?;
+        let server = probed.server()?;
+        let member = request.own_server(probed.pod)?;
+        if !probed.is_master() || !survives_restart(probed) {
+            return None;
+        }
+
+        let change = mode_change(request.workload, probed, &probed_pods);
+        let need = change.need();
+        // The plan announces the loss of data outside of PVCs.
+        let has_pvc = !probed.pod.claims.is_empty();
+        let mut maintenance = Maintenance::default();
+        let is_current = if !can_save(probed, server) {
+            false
+        } else if !server.has_aof {
+            if has_pvc || change == ModeChange::Likely {
+                maintenance.early.push(write_spare_aof(&member, need));
+            }
+            // The shutdown saves again, but it is killed at the end of the grace period.
+            maintenance
+                .before
+                .push(write_snapshot(&member, Need::Required));
+            server.has_config
+        } else if change == ModeChange::NoSign {
+            server.has_save_points
+        } else {
+            maintenance.before.push(write_snapshot(&member, need));
+            if server.has_config {
+                maintenance.before.push(save_at_shutdown(&member));
+            }
+            server.has_config || server.has_save_points
+        };
+        let spare = if is_current {
+            Spare::Current
+        } else {
+            Spare::Older
+        };
+        let check = if has_pvc {
+            check_keys(&member, server, spare)
+        } else {
+            None
+        };
+        Some(Self { maintenance, check })
+    }
+}
+
+/// Makes a master write each file that its next start may load.
+pub(super) fn before_stop(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Maintenance {
+    MasterRestart::of(answers, request)
+        .unwrap_or_default()
+        .maintenance
+}
+
+pub(super) fn after_start(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Vec<Step> {
+    Vec::from_iter(MasterRestart::of(answers, request).and_then(|restart| restart.check))
+}
+
+/// A restart that does not wait for its member leaves out the steps that need an undo.
+fn without_undo(effect: Effect) -> Step {
+    let undo = Undo::not_needed("a further copy on disk does no harm");
+    Step::idempotent(effect, undo, SAVE_TIMEOUT)
+}
+
+fn write_file(member: &MemberServer, description: String, kind: &str, need: Need) -> Step {
+    let need = match need {
+        Need::Required => "required",
+        Need::Optional => "optional",
+    };
+    without_undo(member.poll(description, operations::WRITE_SPARE.with(&[kind, need])))
+}
+
+pub(super) fn write_spare_aof(member: &MemberServer, need: Need) -> Step {
+    let description = format!(
+        "leave a spare append-only file on the volume of {}",
+        member.pod.name
+    );
+    Step {
+        undo: drop_spare(member),
+        ..write_file(member, description, "aof", need)
+    }
+}
+
+pub(super) fn drop_spare(member: &MemberServer) -> Undo {
+    let effect = member.poll(
+        format!("delete the spare data file of {}", member.pod.name),
+        operations::DROP_SPARE.with(&[]),
+    );
+    Undo::by(effect, AppliedWhen::Idempotent, Vec::new())
+}
+
+/// Saves a snapshot while writes continue.
+pub(super) fn write_snapshot(member: &MemberServer, need: Need) -> Step {
+    let description = format!(
+        "leave a snapshot on the volume of {} (BGSAVE)",
+        member.pod.name
+    );
+    write_file(member, description, "snapshot", need)
+}
+
+/// Must follow a snapshot: with a save point, one that fails would stop the writes.
+pub(super) fn save_at_shutdown(member: &MemberServer) -> Step {
+    without_undo(member.command(
+        format!("make {} save a snapshot when it stops", member.pod.name),
+        operations::SAVE_AT_SHUTDOWN.with(&[]),
+    ))
+}
+
+/// Compares a master that has started again with the `earlier` server.
+pub(super) fn check_keys(master: &MemberServer, earlier: &Server, spare: Spare) -> Option<Step> {
+    let path = earlier.snapshot.value()?.as_str();
+    let appendonly = if earlier.has_aof { "yes" } else { "no" };
+    let keys = earlier.lasting_keys.to_string();
+    let spare = match spare {
+        Spare::Current => "current",
+        Spare::Older => "older",
+    };
+    let effect = master.poll(
+        format!(
+            "check that {} has loaded its keys; delete spare files",
+            master.pod.name
+        ),
+        operations::CHECK_KEYS.with(&[path, appendonly, &keys, spare]),
+    );
+    let undo = Undo::not_needed("it changes no key");
+    Some(Step::idempotent(effect, undo, SAVE_TIMEOUT))
+}
+
+fn disable_aof(member: &MemberServer) -> Undo {
+    let effect = member.poll(
+        format!("disable the append-only file of {}", member.pod.name),
+        operations::PREPARE_FILES.with(&["no"]),
+    );
+    Undo::by(effect, AppliedWhen::Idempotent, Vec::new())
+}
+
+/// Must precede [`save_snapshot`] and [`write_missing_aof`].
 pub(super) fn prepare_files(member: &MemberServer, server: &Server, needs_aof: bool) -> Step {
     let name = &member.pod.name;
     let set = |description, is_on| {
@@ -83,21 +309,17 @@ pub(super) fn prepare_files(member: &MemberServer, server: &Server, needs_aof: b
         )
     };
     if needs_aof && !server.has_aof && server.has_config {
-        let undo = Undo::by(
-            set(format!("disable the append-only file of {name}"), false),
-            AppliedWhen::Idempotent,
-            Vec::new(),
-        );
         return Step::idempotent(
-            set(format!("make {name} write an append-only file"), true),
-            undo,
+            set(
+                format!("make {name} write an append-only file, which stays"),
+                true,
+            ),
+            disable_aof(member),
             SAVE_TIMEOUT,
         );
     }
 
-    let undo = Undo::NotNeeded {
-        why: "it changes no setting".to_owned(),
-    };
+    let undo = Undo::not_needed("it changes no setting");
     Step::idempotent(
         set(
             format!("check that {name} can save its data"),
@@ -110,14 +332,15 @@ pub(super) fn prepare_files(member: &MemberServer, server: &Server, needs_aof: b
 
 pub(super) fn save_snapshot(member: &MemberServer) -> Step {
     let effect = member.poll(
-        format!("save the data of {} (BGSAVE)", member.pod.name),
+        format!(
+            "save a snapshot of {} (BGSAVE); it stays on the volume",
+            member.pod.name
+        ),
         operations::SAVE_SNAPSHOT.with(&[]),
     );
     Step::idempotent(
         effect,
-        Undo::NotNeeded {
-            why: "a snapshot does no harm".to_owned(),
-        },
+        Undo::not_needed("a snapshot does no harm"),
         SAVE_TIMEOUT,
     )
 }
@@ -128,11 +351,12 @@ pub(super) fn write_missing_aof(member: &MemberServer, server: &Server) -> Optio
         return None;
     }
     let effect = member.poll(
-        format!("save the data of {} (BGREWRITEAOF)", member.pod.name),
+        format!(
+            "leave an append-only file on the volume of {}",
+            member.pod.name
+        ),
         operations::WRITE_AOF.with(&[]),
     );
-    let undo = Undo::NotNeeded {
-        why: "the server does not read this file".to_owned(),
-    };
+    let undo = Undo::not_needed("the server does not read this file");
     Some(Step::idempotent(effect, undo, SAVE_TIMEOUT))
 }

@@ -2,13 +2,13 @@
 # last. Changes nothing.
 scope=${1-}
 
-case $pong in *'max number of clients'*) failed 'ERR max number of clients reached' ;; esac
+case $pong in *'max number of clients'*) login_rejected 'ERR max number of clients reached' ;; esac
 answer=$(query_server) || exit
 print_reply "$answer" >/dev/null
 inspect_server "$answer"
 print_commands() {
   printf 'ECHO "== %s"\n%s\n' server 'INFO server' replication 'INFO replication' persistence 'INFO persistence' \
-    keys DBSIZE memory 'INFO memory' connections 'INFO clients' cluster 'CLUSTER INFO' nodes 'CLUSTER NODES'
+    keys DBSIZE keyspace 'INFO keyspace' memory 'INFO memory' connections 'INFO clients' cluster 'CLUSTER INFO' nodes 'CLUSTER NODES'
   [ -n "$config" ] || return 0
   printf 'ECHO "== %s"\n%s\n' save "$config GET save" min-replicas "$config GET min-replicas-to-write" \
     announced "$config GET replica-announce-ip" dbfilename "$config GET dbfilename"
@@ -20,6 +20,16 @@ case $answer in *aof_enabled:1*) appendonly=yes ;; *) appendonly=no ;; esac
 print_setting() { printf '== %s\n%s\n%s\n' "$1" "$1" "$2"; }
 print_setting appendonly "$appendonly"
 print_setting dir "$directory"
+# No file records when a directory was first used. Since 7.0, a server reports whether its snapshot,
+# or the base of its append-only file, was empty.
+case $answer in *rdb_last_load_keys_loaded:0*)
+  clock=${server_info#*server_time_usec:} uptime=${server_info#*uptime_in_seconds:}
+  clock=${clock%%[!0-9]*} uptime=${uptime%%[!0-9]*}
+  first_start=$((${clock:-0} / 1000000 - ${uptime:-0}))
+  if [ "$appendonly" = yes ]; then first_start=appendonlydir/appendonly.aof.1.base.rdb; fi
+  find_older_directory "$directory" "$first_start" dump.rdb appendonlydir appendonly.aof
+  if [ -n "$older_directory" ]; then printf '== older-directory\n%s\n' "$older_directory"; fi ;;
+esac
 if [ -z "$config" ]; then
   printf '== without-config\nyes\n'
   if [ -e "$state.paused" ]; then printf '== paused\nyes\n'; fi
@@ -32,7 +42,8 @@ if [ -z "$config" ]; then
     *) print_setting min-replicas 0 ;;
   esac
 fi
-printf '== next-start\n%s\n' "$(next_start)"
+echo '== next-start'
+next_start
 clients=$(cli CLIENT LIST) || exit
 # Whether the user of the line $1 of CLIENT LIST is not the default one, and may change the role of
 # this server. Before Redis 7.0 its permissions are unknown, which counts as yes.
@@ -46,25 +57,26 @@ may_change_role() {
   ordinary_users="$ordinary_users $user "
   return 1
 }
-# Counts clients without replicas, this probe, and the two connections of each sentinel. Hardened
-# images have a shell, but no grep.
-count_clients() {
-  connections=0 sentinels=0 ordinary_users=''
-  while read -r client_line; do
-    flags=${client_line#* flags=}
-    case ${flags%% *} in *[SM]*) continue ;; esac
-    case $client_line in id=*) connections=$((connections + 1)) ;; esac
-    case $client_line in
-      *' name=sentinel-'*'-cmd '*) may_change_role "$client_line" || continue ;;
-      *) is_default_sentinel "$client_line" || continue ;;
-    esac
-    sentinels=$((sentinels + 1))
-  done
-  others=$((connections - 1 - 2 * sentinels))
-  printf '== clients\n%s\n== sentinels\n%s\n' "$((others > 0 ? others : 0))" "$sentinels"
+# Counts clients without replicas, this probe, and the two connections of each sentinel.
+count_client() {
+  case $1 in id=*) ;; *) return 0 ;; esac
+  case $1 in *' flags=N '*) ;; *)
+    flags=${1#* flags=}
+    case ${flags%% *} in *[SM]*) return 0 ;; esac ;;
+  esac
+  connections=$((connections + 1))
+  case $1 in
+    *' name=sentinel-'*'-cmd '*) may_change_role "$1" || return 0 ;;
+    *) is_default_sentinel "$1" || return 0 ;;
+  esac
+  sentinels=$((sentinels + 1))
 }
 case $clients in
-  *id=*) printf '%s\n' "$clients" | count_clients ;;
+  *id=*)
+    connections=0 sentinels=0 ordinary_users=''
+    each_line count_client "$clients"
+    others=$((connections - 1 - 2 * sentinels))
+    printf '== clients\n%s\n== sentinels\n%s\n' "$((others > 0 ? others : 0))" "$sentinels" ;;
   *) printf '== clients\n%s\n== sentinels\n%s\n' "$clients" "$clients" ;;
 esac
 # Counts the lines of the configuration file that may make the server start as a replica.
@@ -77,6 +89,7 @@ case $answer in *role:slave*)
     printf '== replicaof\n%s\n' "$lines"
   fi ;;
 esac
+case $clients in *' name=sentinel-'*) ;; *) scope= ;; esac
 if [ "$scope" = with-sentinels ]; then
   for address in $(outside_sentinels "$clients"); do
     (

@@ -2,6 +2,7 @@
 
 use super::former_pods::{Former, forget};
 use super::operations;
+use super::persistence::{new_mode_risk, new_path_risk, survives_restart};
 use super::promotion::{HELPER_POD_TIMEOUT, demote, is_on_pvc};
 use super::removal::{check_no_cascade, replicating_check};
 use super::topology::{ProbedPod, is_cluster, read_pods};
@@ -129,8 +130,10 @@ pub(super) fn restart_risk(answers: &ProbeAnswers<'_>, name: &PodName) -> Option
     let own = probed_pods
         .named(name.as_str())
         .filter(|probed| probed.is_master());
-    if own.is_some_and(super::persistence::survives_restart) {
-        return None;
+    if let Some(master) = own
+        && survives_restart(master)
+    {
+        return new_path_risk(master, &probed_pods).or_else(|| new_mode_risk(master, &probed_pods));
     }
     if let Some(server) = own.and_then(ProbedPod::server)
         && let Known::Unknown(why) = &server.persists

@@ -6,7 +6,7 @@ use super::info::{Info, parts};
 use super::nodes::Nodes;
 use super::probe;
 use crate::engine::answer::{self, quoted};
-use crate::model::{Connections, Known, Pod, ProbeOutput};
+use crate::model::{Connections, Known, OlderDirectory, Pod, ProbeOutput};
 
 /// The state of one server. Role and replication are always present; every other value may be
 /// unknown.
@@ -51,6 +51,8 @@ pub(super) struct Server {
     pub(super) persists: Known<bool>,
     /// Whether it is known to append every write to a file (`appendonly`).
     pub(super) has_aof: bool,
+    /// Whether it is known to have save points, with which it also saves a snapshot when it stops.
+    pub(super) has_save_points: bool,
     /// `maxmemory` in bytes, if it has a limit. A replica ignores it.
     pub(super) memory_limit: Option<u64>,
     /// The bytes that count towards that limit.
@@ -66,13 +68,16 @@ pub(super) struct Server {
     pub(super) sentinels: Known<u32>,
     /// The path of its snapshot. The append-only file is beside it.
     pub(super) snapshot: Known<String>,
+    pub(super) older_directory: Option<OlderDirectory>,
     pub(super) next_start: NextStart,
     /// Whether the scripts can use the command `CONFIG`, perhaps under another name.
     pub(super) has_config: bool,
     /// Whether `fence.sh` has paused its writes, because it has no `CONFIG`.
     pub(super) is_paused: bool,
-    /// Number of keys.
+    /// Number of keys in all databases.
     pub(super) keys: Known<u64>,
+    /// Number of keys that are known to have no expiry.
+    pub(super) lasting_keys: u64,
     /// The cluster state that it reports.
     pub(super) state: Known<State>,
     /// The cluster nodes that it lists.
@@ -82,7 +87,7 @@ pub(super) struct Server {
 /// The data that a server loads at its next start, whose settings may differ from the present ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum NextStart {
-    /// The files that it writes now.
+    /// The files that it writes now, as far as its container shows.
     Same,
     /// Its snapshot or its append-only file.
     Either,
@@ -229,6 +234,8 @@ impl Server {
             persists: persists(parts),
             has_aof: setting(parts, "appendonly", |value| Some(value == "yes"))
                 == Known::Value(true),
+            has_save_points: setting(parts, "save", |value| Some(!value.is_empty()))
+                == Known::Value(true),
             memory_limit: memory.number("maxmemory").filter(|limit| *limit > 0),
             memory_used: memory.number::<u64>("used_memory").map(|used| {
                 used.saturating_sub(
@@ -242,11 +249,16 @@ impl Server {
             connections: connections(&info("connections"), &replication),
             sentinels: number(parts, "sentinels"),
             replicaof_lines: number(parts, "replicaof"),
-            keys: number(parts, "keys"),
+            keys: all_keys(parts),
+            lasting_keys: in_keyspace(parts, "keys=")
+                .saturating_sub(in_keyspace(parts, "expires=")),
             next_start: NextStart::of(parts),
             has_config: !parts.contains_key("without-config"),
             is_paused: parts.contains_key("paused"),
             snapshot: snapshot_path(parts),
+            older_directory: parts
+                .get("older-directory")
+                .and_then(|text| OlderDirectory::parse(text.trim())),
             state: parse_section(cluster("cluster"), State::of),
             nodes: parse_section(cluster("nodes"), Nodes::read),
             upstream,
@@ -399,6 +411,22 @@ fn connections(clients: &Info<'_>, replication: &Info<'_>) -> Option<Connections
         limit: clients.number("maxclients")?,
         setting: "maxclients",
     })
+}
+
+/// `DBSIZE` counts only database 0, but unlike `INFO` it fails while the server loads its data.
+fn all_keys(parts: &BTreeMap<&str, &str>) -> Known<u64> {
+    match number::<u64>(parts, "keys") {
+        Known::Value(first) => Known::Value(first.max(in_keyspace(parts, "keys="))),
+        Known::Unknown(why) => Known::Unknown(why),
+    }
+}
+
+/// Sums a field of the lines `db0:keys=3,expires=1,avg_ttl=0`.
+fn in_keyspace(parts: &BTreeMap<&str, &str>, prefix: &str) -> u64 {
+    let text = parts.get("keyspace").copied().unwrap_or_default();
+    text.split([':', ','])
+        .filter_map(|field| field.strip_prefix(prefix)?.parse::<u64>().ok())
+        .fold(0, u64::saturating_add)
 }
 
 fn snapshot_path(parts: &BTreeMap<&str, &str>) -> Known<String> {

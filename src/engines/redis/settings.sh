@@ -1,19 +1,26 @@
 # The settings of a server whose command CONFIG may be renamed, disabled or not permitted.
 
-# Prints the field $1 of $server_info.
-server_field() {
-  set -- "${server_info#*"$newline$1":}"
-  printf '%s\n' "${1%%[![:print:]]*}"
+# Sets a variable if $1 is one of these lines of INFO, which end with a carriage return.
+read_server_field() {
+  set -- "${1%[![:print:]]}"
+  case $1 in
+    config_file:*) own_file=${1#*:} ;;
+    run_id:*) run_id=${1#*:} ;;
+    process_id:*) process_id=${1#*:} ;;
+    uptime_in_seconds:*) uptime_seconds=${1#*:} ;;
+    server_time_usec:*) server_seconds=$((${1#*:} / 1000000)) ;;
+    redis_version:*) major_version=${1#*:} && major_version=${major_version%%.*} ;;
+  esac
 }
 # Each start of the client takes time, also while writes pause. So one reply has what most scripts need.
-query_server() { printf '%s\n' 'CONFIG GET dir' 'INFO server' 'INFO commandstats' | cli; }
+query_server() { printf '%s\n' 'CONFIG GET dir' 'INFO server' 'INFO modules' 'INFO commandstats' | cli; }
 # Sets $directives, $directory, and $config to the name of CONFIG, or to nothing. $1 is the output of `query_server`.
 inspect_server() {
   server_info=$1
   case $server_info in *config_file:*) ;; *) again "INFO: ${server_info%%"$newline"*}" ;; esac
-  own_file=$(server_field config_file)
+  each_line read_server_field "$server_info"
   # The prefix of files that apply only to this process.
-  state=$TMPDIR/kubectl-stateful.$(server_field run_id)
+  state=$TMPDIR/kubectl-stateful.$run_id
   directives=$(
     print_directives "$own_file"
     # The charts of Bitnami pass their files with --include.
@@ -35,7 +42,7 @@ inspect_server() {
     *)
       config=
       # Only the user of the server may follow this link.
-      directory=$({ cd -P "/proc/$(server_field process_id)/cwd" || cd -P "$(configured dir)" || true; } 2>/dev/null && pwd) ;;
+      directory=$({ cd -P "/proc/$process_id/cwd" || cd -P "$(configured dir)" || true; } 2>/dev/null && pwd) ;;
   esac
 }
 # Prints the setting $1, whose alias is $2. Without CONFIG it fails unless a file sets it.
@@ -56,22 +63,36 @@ may_have_run() {
   done
   return 1
 }
-# Whether the file $1 was written after the start of the server.
+# Whether one of the files in the arguments was written after the start of the server.
 is_edited() {
-  written=$(date -r "$1" +%s 2>/dev/null) || return 1
-  [ "$written" -gt $(($(date +%s) - $(server_field uptime_in_seconds))) ]
-}
-# Prints the files of $directives.
-directive_files() {
-  printf '%s\n' "$directives" | while read -r file _; do
-    if [ "$file" != "${previous_file-}" ]; then echo "$file"; fi
-    previous_file=$file
+  [ $# != 0 ] || return 1
+  newest=$1
+  for candidate in "$@"; do
+    # shellcheck disable=SC3013 # dash, bash and BusyBox have it
+    if [ "$candidate" -nt "$newest" ]; then newest=$candidate; fi
   done
+  written=$(date -r "$newest" +%s 2>/dev/null) || return 1
+  [ "$written" -gt $((${server_seconds:-$(date +%s)} - uptime_seconds)) ]
 }
-# Turns the reply to CONFIG GET with --no-raw into lines `setting:NAME "VALUE"`. The client reads these quotes again.
-as_settings() {
-  while read -r _ name && read -r _ value; do
-    name=${name#\"}
-    printf '%s\n' "setting:${name%\"} $value"
-  done
+# Sets $directive_files to the files of $directives.
+find_directive_files() {
+  directive_files=' '
+  each_line add_directive_file "$directives"
+}
+add_directive_file() {
+  case $directive_files in *" ${1%% *} "*) ;; *) directive_files="$directive_files${1%% *} " ;; esac
+}
+# Sets $settings to lines `setting:NAME "VALUE"` for all settings; $1 is the name of CONFIG.
+# The client reads these quotes again.
+read_settings() {
+  settings='' setting_name=''
+  reply=$(cli --no-raw "$1" GET '*' </dev/null) || return
+  each_line add_setting "$reply"
+}
+add_setting() {
+  if [ -z "$setting_name" ]; then
+    setting_name=${1#*\"}
+  else
+    settings="$settings${settings:+$newline}setting:${setting_name%\"} ${1#*) }" setting_name=''
+  fi
 }

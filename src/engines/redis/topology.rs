@@ -216,6 +216,10 @@ pub(super) fn base_member(
         connections: server.connections,
         position: Some(server.offset.to_string()),
         is_empty: server.keys == Known::Value(0),
+        // The offset advances only once a replica has connected.
+        is_standalone: server.offset == 0
+            && server.followers.is_empty()
+            && server.previous_history.is_none(),
         followers: Some(
             server
                 .followers
@@ -225,6 +229,10 @@ pub(super) fn base_member(
         ),
         ..Member::unknown(probed.pod.name(), "")
     };
+    if server.persists != Known::Value(false) {
+        member.snapshot_file = server.snapshot.value().cloned();
+        member.older_directory.clone_from(&server.older_directory);
+    }
     if let Some(upstream) = &server.upstream {
         let is_up = upstream.is_up
             && !matches!(master, Ok(master) if master.replication_id != server.replication_id);

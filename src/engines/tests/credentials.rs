@@ -124,6 +124,33 @@ fn exit_code(engine: &str, variables: &str, client: (&str, &str)) -> String {
 }
 
 #[test]
+fn only_a_server_that_rejects_the_login_causes_that_exit_code() {
+    let passwords = "POSTGRES_PASSWORD=old MYSQL_ROOT_PASSWORD=old REDIS_PASSWORD=old";
+    for (engine, client, rejection) in [
+        (
+            "postgres",
+            "psql",
+            "echo password authentication failed; exit 2",
+        ),
+        ("postgres", "psql", "echo too many clients already; exit 2"),
+        ("mysql", "mariadb", "echo ERROR 1045 Access denied; exit 1"),
+        ("redis", "redis-cli", "echo NOAUTH"),
+    ] {
+        let down = "echo 'connection refused' >&2; exit 2";
+        assert_eq!(
+            exit_code(engine, passwords, (client, rejection)),
+            "76",
+            "{engine}"
+        );
+        assert_ne!(
+            exit_code(engine, passwords, (client, down)),
+            "76",
+            "{engine}"
+        );
+    }
+}
+
+#[test]
 fn a_probe_distinguishes_missing_credentials_from_rejected_ones_and_from_a_server_that_is_down() {
     let mysql = concat!(
         r#"echo "ERROR 1045 (28000): Access denied (using password: $([ "$MYSQL_PWD" ] && echo "#,

@@ -235,8 +235,8 @@ fn render_all(scene: &Scene, outputs: &[ProbeOutput]) -> Vec<String> {
         view::status::render(&reports, Layout::default(), &narrow),
         view::status::render(&reports, wide, &unlimited),
         view::list::render(&[line], Namespaces::Shown, Layout::default(), &narrow),
-        json::json(&reports, now()).expect("JSON"),
-        json::yaml(&reports, now()).expect("YAML"),
+        json::json(&reports, &[], now()).expect("JSON"),
+        json::yaml(&reports, &[], now()).expect("YAML"),
     ];
     let situation = Situation::new(
         &snapshot,
@@ -257,7 +257,7 @@ fn render_all(scene: &Scene, outputs: &[ProbeOutput]) -> Vec<String> {
                     let _ = judge(std::slice::from_ref(check), &plan, &snapshot);
                 }
             }
-            Err(refusal) => rendered.push(view::refusal::refusal(&refusal, &narrow)),
+            Err(refusal) => rendered.push(view::refusal::reasons(&refusal.objections, &narrow)),
         }
     }
     rendered

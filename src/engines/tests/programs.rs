@@ -59,7 +59,10 @@ pub(in crate::engines) fn probe_output(
     let arguments: Vec<&str> = argv[4..].iter().map(String::as_str).collect();
     match run(&change_argv(&script, &arguments), files) {
         Outcome::Done(output) => output,
-        other @ (Outcome::Again(_) | Outcome::Failed(_) | Outcome::Unknown(_)) => {
+        other @ (Outcome::Warned(_)
+        | Outcome::Again(_)
+        | Outcome::Failed(_)
+        | Outcome::Unknown(_)) => {
             panic!("{other:?}")
         }
     }

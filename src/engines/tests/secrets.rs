@@ -106,6 +106,19 @@ fn a_snapshot_keeps_no_value_of_a_member_that_status_does_not_depend_on() {
 }
 
 #[test]
+fn a_snapshot_keeps_ports_and_results_of_writes_but_no_other_text_in_their_place() {
+    let kept =
+        "listens 6379\nloopback 5432\nrdb_last_bgsave_status:err\r\naof_last_write_status:ok\r\n";
+    let full = format!("{kept}listens SECRET\naof_last_write_status:SECRET\nrequirepass:1234\n");
+    let reduced = format!("{kept}listens \naof_last_write_status:\nrequirepass:\n");
+    let outputs = vec![probe_stdout("db-0", "clients", &full)];
+    assert_eq!(
+        redact(outputs, |left| left.len()),
+        [probe_stdout("db-0", "clients", &reduced)]
+    );
+}
+
+#[test]
 fn a_snapshot_keeps_no_error_message_of_a_member() {
     let tables = "kubectl_stateful\nreplication\n\
                   Slave_IO_Running\tLast_SQL_Errno\tLast_SQL_Error\n\

@@ -70,6 +70,7 @@ fn other_commands() -> Vec<(String, Vec<String>)> {
     for engine in ENGINES {
         let mut probes = engine.probes(&workload, &pod, &container);
         probes.extend(engine.log_probe(&container));
+        probes.push(engine.client_probe(&pod, &container, ""));
         probes.extend(engine.precondition_probe(&container));
         for probe in probes {
             commands.push((format!("{}.probe-{}", engine.name, probe.id), probe.argv));
@@ -83,6 +84,16 @@ fn other_commands() -> Vec<(String, Vec<String>)> {
         }
         if let Some(console) = (engine.console)(&workload, &container, &["word"]) {
             commands.push((format!("{}.console", engine.name), console));
+        }
+        for &(name, _) in engine.clients.repairs {
+            let words = [name.to_owned()];
+            commands.push((
+                format!("{}.{name}", engine.name),
+                engine.repair_command(&words).unwrap(),
+            ));
+        }
+        if let Some(argv) = engine.stopped_repair_command(&["reset-password".to_owned()]) {
+            commands.push((format!("{}.reset-stopped", engine.name), argv));
         }
         if let Some(shutdown) = engine.shutdown_command() {
             commands.push((format!("{}.shutdown", engine.name), shutdown));

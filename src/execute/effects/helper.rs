@@ -9,11 +9,11 @@ use super::fence::Fence;
 use super::pod_template::{
     self, COMMON_FIELDS, SCHEDULING_FIELDS, configuration_volume, security_context,
 };
-use super::{StageProgress, elements, labels, ownership, pick, statefulset};
+use super::{StageProgress, elements, labels, ownership, pick, remove, statefulset};
 use crate::cluster::{Cluster, ClusterError, Stored};
-use crate::model::{HELPER_LABEL, MESH_OPT_OUTS, copy_claim_name, keeper_name};
-use crate::phrase::{Quote, text};
-use crate::plan::{HelperPod, HelperVolumes, Plan, RunId, WorkloadRef};
+use crate::model::{HELPER_LABEL, MESH_OPT_OUTS, PodName, copy_claim_name, keeper_name};
+use crate::phrase::{Quote, kubectl, text};
+use crate::plan::{HelperPod, HelperVolumes, Plan, RunId, WholeVolume, WorkloadRef};
 
 /// Fields of the pod template that the helper pod needs to reach the primary as a member does.
 const POD_FIELDS: &[&str] = &[
@@ -38,7 +38,10 @@ const MOUNT_FIELDS: &[&str] = &["mountPath", "name", "readOnly", "subPath", "sub
 
 /// The annotation of a helper pod with its operation. Its command cannot be compared: admission
 /// webhooks may wrap it.
-const OPERATION_ANNOTATION: &str = "kubectl-stateful.io/operation";
+pub(super) const OPERATION_ANNOTATION: &str = "kubectl-stateful.io/operation";
+
+/// The name of a [`WholeVolume`] in its pod, and of the directory in which `volume.sh` expects it.
+const WHOLE_VOLUME: &str = "kubectl-stateful";
 
 /// The state of a helper pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -87,6 +90,22 @@ pub(in crate::execute) async fn create(
         return Ok(HelperState::Starting(
             "the old helper pod is terminating".to_owned(),
         ));
+    }
+
+    if let HelperVolumes::Whole(volume) = &helper.volumes
+        && !volume.is_read_only
+    {
+        let claim = &volume.claim;
+        let pods = cluster
+            .namespaced::<Pod>(&workload.namespace)
+            .list()
+            .await?;
+        if let Some(user) = pods.iter().find(|pod| pod.may_mount(claim.as_str())) {
+            return Err(ClusterError::Blocked(text!(
+                "pod/{} uses pvc/{claim}",
+                user.name()
+            )));
+        }
     }
 
     let fence = Fence {
@@ -179,9 +198,19 @@ pub(in crate::execute) async fn delete(
     name: &str,
 ) -> Result<StageProgress, ClusterError> {
     if let Some(pod) = find(cluster, workload, name).await? {
-        // No member uses the volumes of a helper pod, so its deletion need not wait for a kubelet
-        // that is down.
-        let options = if pod.is_terminating() && super::nodes::is_down(cluster, pod.node()).await? {
+        let is_stranded =
+            pod.is_terminating() && super::nodes::is_down(cluster, pod.node()).await?;
+        if is_stranded && super::debug::is_writer(&pod) {
+            let force = kubectl("delete pod {} --force -n {}", &[&name, &workload.namespace]);
+            return Ok(StageProgress::Waiting(text!(
+                "pod/{name} may still write; only if its node is powered off, run {}",
+                force
+            )));
+        }
+
+        // No member uses the volumes of another helper pod, so its deletion need not wait for a
+        // kubelet that is down.
+        let options = if is_stranded {
             json!({"gracePeriodSeconds": 0})
         } else {
             json!({})
@@ -270,7 +299,7 @@ fn first_claims(set: &Value, helper: &HelperPod) -> Vec<Value> {
 }
 
 /// Reads a helper pod; `None` if there is none.
-async fn find(
+pub(super) async fn find(
     cluster: &Cluster,
     workload: &WorkloadRef,
     name: &str,
@@ -312,10 +341,10 @@ fn split_assignments(argv: &[String]) -> (Vec<(&str, &str)>, &[String]) {
 
 /// The variables of the server with these changes. The server's paths may depend on its pod name,
 /// so variables with the pod name get the name of the member.
-fn environment(server: &Value, helper: &HelperPod, changes: &[(&str, &str)]) -> Value {
+fn environment(server: &Value, member: &PodName, changes: &[(&str, &str)]) -> Value {
     let as_member = |variable: &Value| match variable.pointer("/valueFrom/fieldRef/fieldPath") {
         Some(path) if path == "metadata.name" => {
-            json!({"name": variable["name"], "value": helper.member})
+            json!({"name": variable["name"], "value": member})
         }
         _ => variable.clone(),
     };
@@ -330,9 +359,37 @@ fn environment(server: &Value, helper: &HelperPod, changes: &[(&str, &str)]) -> 
         .collect()
 }
 
+/// Copies a container of the pod template without its command, probes and privileges. It keeps the
+/// mounts of these volumes.
+pub(super) fn copy_container(
+    original: &Value,
+    member: &PodName,
+    volumes: &[Value],
+    variables: &[(&str, &str)],
+) -> Value {
+    let mounts = elements(&original["volumeMounts"]).filter(|mount| has_name_of(volumes, mount));
+    let mut container = Value::Object(pick(original, CONTAINER_FIELDS));
+    container["env"] = environment(original, member, variables);
+    container["volumeMounts"] = mounts.map(|mount| pick(mount, MOUNT_FIELDS)).collect();
+    container["securityContext"] = security_context(original);
+    container["terminationMessagePolicy"] = json!("FallbackToLogsOnError");
+    container
+}
+
+pub(super) fn has_name_of<'v>(list: impl IntoIterator<Item = &'v Value>, named: &Value) -> bool {
+    list.into_iter()
+        .any(|element| element["name"] == named["name"])
+}
+
 /// The volumes with the data of the member, each with the PVC through which the helper pod mounts
 /// it.
 fn data_volumes(set: &Value, helper: &HelperPod) -> Vec<Value> {
+    if let HelperVolumes::Whole(volume) = &helper.volumes {
+        // Beside a running member, the kubelet must not give the files another SELinux label.
+        let source = json!({"claimName": volume.claim, "readOnly": helper.node.is_some()});
+        return vec![json!({"name": WHOLE_VOLUME, "persistentVolumeClaim": source})];
+    }
+
     let spec = &set["spec"];
     let mut claims = Vec::new();
     for template in elements(&spec["volumeClaimTemplates"]) {
@@ -370,25 +427,20 @@ fn manifest(set: &Value, helper: &HelperPod, argv: &[String]) -> Result<Value, S
     let template = &set["spec"]["template"]["spec"];
     let server = pod_template::container(template, helper.container.as_str())?;
 
-    let has = |volumes: &[Value], named: &Value| {
-        volumes.iter().any(|volume| volume["name"] == named["name"])
-    };
     let mut volumes = data_volumes(set, helper);
-    let others = elements(&template["volumes"]).filter(|volume| !has(&volumes, volume));
+    let others = elements(&template["volumes"]).filter(|volume| !has_name_of(&volumes, volume));
     volumes.extend(others.filter_map(configuration_volume).collect::<Vec<_>>());
 
-    let mounts = elements(&server["volumeMounts"]).filter(|mount| has(&volumes, mount));
-    let mut container = Value::Object(pick(server, CONTAINER_FIELDS));
     let (variables, command) = split_assignments(argv);
+    let mut container = copy_container(server, &helper.member, &volumes, &variables);
     container["command"] = json!(command);
-    container["env"] = environment(server, helper, &variables);
     // The member or its placeholder has the requested capacity.
-    if helper.volumes == HelperVolumes::Replacements {
+    if matches!(
+        helper.volumes,
+        HelperVolumes::Replacements | HelperVolumes::Whole(_)
+    ) {
         container["resources"]["requests"] = json!({"cpu": "10m", "memory": "64Mi"});
     }
-    container["volumeMounts"] = mounts.map(|mount| pick(mount, MOUNT_FIELDS)).collect();
-    container["securityContext"] = security_context(server);
-    container["terminationMessagePolicy"] = json!("FallbackToLogsOnError");
 
     let mut fields = [COMMON_FIELDS, POD_FIELDS].concat();
     if helper.node.is_none() {
@@ -401,6 +453,9 @@ fn manifest(set: &Value, helper: &HelperPod, argv: &[String]) -> Result<Value, S
     if let Some(node) = &helper.node {
         spec["nodeName"] = json!(node);
         spec["tolerations"] = json!([{"operator": "Exists"}]);
+    }
+    if let HelperVolumes::Whole(volume) = &helper.volumes {
+        mount_whole_volume(&mut spec, volume);
     }
     spec["restartPolicy"] = json!("Never");
     spec["automountServiceAccountToken"] = json!(false);
@@ -426,6 +481,52 @@ fn manifest(set: &Value, helper: &HelperPod, argv: &[String]) -> Result<Value, S
         },
         "spec": spec,
     }))
+}
+
+/// Adapts the spec of a helper pod to a volume that may have the files of another user.
+fn mount_whole_volume(spec: &mut Value, volume: &WholeVolume) {
+    let append = |list: &mut Value, element: Value| {
+        *list = elements(list).cloned().chain([element]).collect();
+    };
+
+    // The volume may be on the node of the member, whose pod still exists.
+    remove(spec, "/affinity", "podAntiAffinity");
+    remove(spec, "", "topologySpreadConstraints");
+
+    // For `fsGroup`, the kubelet would change the group and the mode of every file.
+    if volume.is_read_only
+        && let Some(group) = remove(spec, "/securityContext", "fsGroup")
+    {
+        append(&mut spec["securityContext"]["supplementalGroups"], group);
+    }
+
+    let pod_user = spec["securityContext"]
+        .get("runAsUser")
+        .and_then(Value::as_u64);
+    let container = &mut spec["containers"][0];
+    let mount = json!({
+        "name": WHOLE_VOLUME,
+        "mountPath": format!("/{WHOLE_VOLUME}"),
+        "readOnly": volume.is_read_only,
+    });
+    append(&mut container["volumeMounts"], mount);
+
+    let user = container["securityContext"]["runAsUser"]
+        .as_u64()
+        .or(pod_user);
+    if volume.as_root
+        && let Some(user) = user
+    {
+        append(
+            &mut container["env"],
+            json!({"name": "SERVER_USER", "value": user.to_string()}),
+        );
+        let context = &mut container["securityContext"];
+        context["runAsUser"] = json!(0);
+        context["runAsNonRoot"] = json!(false);
+        context["capabilities"] =
+            json!({"drop": ["ALL"], "add": ["CHOWN", "DAC_OVERRIDE", "FOWNER"]});
+    }
 }
 
 #[cfg(test)]

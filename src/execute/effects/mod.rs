@@ -15,12 +15,15 @@ macro_rules! complete {
     };
 }
 
+pub(crate) mod adoption;
 pub(super) mod binding;
+pub(crate) mod debug;
 pub(super) mod fence;
 pub(crate) mod helper;
 pub(super) mod hold;
 pub(super) mod labels;
 pub(super) mod migrate;
+pub(crate) mod mover;
 pub(crate) mod network_policies;
 pub(super) mod next_pod;
 pub(crate) mod nodes;

@@ -15,9 +15,11 @@ use k8s_openapi::{Metadata, NamespaceResourceScope};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use super::rollout::{require_observed, template_of};
+use super::rollout::require_observed;
 use super::{StageProgress, elements, pick, remove, selects, statefulset};
-use crate::cluster::{Api, Cluster, ClusterError, MANAGER, RequestMode, Stopwatch, Stored};
+use crate::cluster::{
+    Api, Cluster, ClusterError, MANAGER, RequestMode, Stopwatch, Stored, template_of,
+};
 use crate::model::{REVISION_LABEL, STRATEGY_ANNOTATION, split_ordinal};
 use crate::phrase::{kubectl, quantity, text};
 use crate::plan::{ObjectRef, RecreateStage, Recreation, RunId, VolumeChange, WorkloadRef};

@@ -597,7 +597,7 @@ fn mounts_read_only(spec: &Value, claim: &str) -> bool {
 }
 
 /// The PVC of this name for which a volume is reserved.
-fn saved_manifest(volume: &Pv, name: &str) -> Option<Pvc> {
+pub(super) fn saved_manifest(volume: &Pv, name: &str) -> Option<Pvc> {
     let manifest = serde_json::from_str(volume.annotation(NEXT_CLAIM)?).ok()?;
     Pvc::decode(manifest).filter(|claim| claim.name() == name)
 }

@@ -1,6 +1,6 @@
 //! The update strategy, the template and the revisions of a StatefulSet.
 
-use k8s_openapi::api::apps::v1::{ControllerRevision, StatefulSet};
+use k8s_openapi::api::apps::v1::StatefulSet;
 use serde_json::{Value, json};
 
 use super::statefulset;
@@ -127,31 +127,7 @@ pub(crate) async fn revisions(
     cluster: &Cluster,
     set: &WorkloadRef,
 ) -> Result<Vec<Revision>, ClusterError> {
-    let all = cluster
-        .namespaced::<ControllerRevision>(&set.namespace)
-        .list()
-        .await?;
-    let read = |stored: &Stored<ControllerRevision>| {
-        Some(Revision {
-            name: stored.name().to_owned(),
-            number: stored.revision.try_into().ok()?,
-            template: template_of(stored)?,
-        })
-    };
-    Ok(all
-        .iter()
-        .filter(|stored| stored.is_owned_by(&set.uid))
-        .filter_map(read)
-        .collect())
-}
-
-/// The pod template in a `ControllerRevision`.
-pub(super) fn template_of(revision: &ControllerRevision) -> Option<Value> {
-    let mut template = revision.data.as_ref()?.0["spec"]["template"]
-        .as_object()?
-        .clone();
-    template.remove("$patch");
-    Some(template.into())
+    cluster.revisions(&set.namespace, &set.uid).await
 }
 
 /// The saved strategy of a StatefulSet, if all its pods are updated. Otherwise the controller would

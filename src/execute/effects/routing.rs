@@ -9,7 +9,9 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::cluster::{Api, Cluster, ClusterError, RequestMode};
-use crate::model::{AddressList, AddressListKind, Namespace, WRITES_ANNOTATION, split_ordinal};
+use crate::model::{
+    AddressList, AddressListKind, Namespace, WRITES_ANNOTATION, in_same_statefulset,
+};
 use crate::plan::{EndpointTarget, ObjectRef};
 
 /// Changes one label in the selector of a Service, if it selects a member of the same StatefulSet:
@@ -34,8 +36,8 @@ pub(in crate::execute) async fn set_selector(
         return Ok(());
     }
 
-    let set = |pod: &str| split_ordinal(pod).map(|(set, _)| set.to_owned());
-    if selected.is_none_or(|selected| ![set(from), set(to)].contains(&set(selected))) {
+    let is_member = |pod: &str| in_same_statefulset(pod, from) || in_same_statefulset(pod, to);
+    if !selected.is_some_and(is_member) {
         return Err(changed_error(
             &format!("{key} of services/{}", service.name),
             selected,

@@ -9,10 +9,12 @@ use serde_json::{Value, json};
 use super::StageProgress;
 use super::labels::label_claim;
 use super::replacement::replacement_claim;
-use crate::cluster::{Cluster, ClusterError, Confined, Pvc, RequestMode};
-use crate::model::HELPER_LABEL;
-use crate::phrase::{Quote, text};
-use crate::plan::{ObjectRef, Plan, RunId, WorkloadRef};
+use crate::cluster::{Cluster, ClusterError, Confined, Pvc, RequestMode, Stored};
+use crate::model::{HELPER_LABEL, Namespace, is_name};
+use crate::phrase::{Quote, quantity, text};
+use crate::plan::{ObjectRef, Plan, RunId, WorkloadRef, restored_claim};
+use crate::planner::adopt::FoundSource;
+use crate::wire::parse_bytes;
 
 const GROUP: &str = "snapshot.storage.k8s.io";
 const API_VERSION: &str = "snapshot.storage.k8s.io/v1";
@@ -149,6 +151,24 @@ pub(in crate::execute) async fn create(
     Ok(progress)
 }
 
+/// The `dataSource` for the snapshot that a run has taken of a PVC; `None` unless it is ready.
+pub(super) async fn data_source(
+    cluster: &Cluster,
+    plan: &Plan,
+    claim: &str,
+) -> Result<Option<Value>, ClusterError> {
+    let run = plan.original_run();
+    let name = format!("{claim}-{run}");
+    let snapshots = cluster.namespaced::<VolumeSnapshot>(&plan.workload.namespace);
+    let existing = snapshots.list_labelled(HELPER_LABEL, &run.0).await?;
+    let is_ready = existing.iter().any(|snapshot| {
+        snapshot.metadata.name.as_ref() == Some(&name)
+            && snapshot.metadata.deletion_timestamp.is_none()
+            && snapshot.status.ready_to_use == Some(true)
+    });
+    Ok(is_ready.then(|| json!({"apiGroup": GROUP, "kind": VolumeSnapshot::KIND, "name": name})))
+}
+
 /// Sends the snapshot of a PVC as a dry run.
 pub(in crate::execute) async fn dry_run(
     cluster: &Cluster,
@@ -184,4 +204,82 @@ fn manifest(name: &str, class: &str, run: &RunId, claim: &Pvc) -> Value {
             "source": {"persistentVolumeClaimName": claim.name()},
         },
     })
+}
+
+async fn read(
+    cluster: &Cluster,
+    namespace: &Namespace,
+    name: &str,
+) -> Result<Stored<VolumeSnapshot>, ClusterError> {
+    let all = cluster
+        .namespaced::<VolumeSnapshot>(namespace)
+        .list()
+        .await?;
+    all.into_iter()
+        .find(|snapshot| snapshot.metadata.name.as_deref() == Some(name))
+        .ok_or_else(|| ClusterError::NotFound(text!("volumesnapshot/{name} not found")))
+}
+
+/// Reads a snapshot as the source of an adoption.
+pub(super) async fn find_source(
+    cluster: &Cluster,
+    namespace: &Namespace,
+    name: &str,
+) -> Result<FoundSource, ClusterError> {
+    let snapshot = read(cluster, namespace, name).await?;
+    if snapshot.status.ready_to_use != Some(true) {
+        return Ok(FoundSource::Unusable("is not ready to use"));
+    }
+    let claim = snapshot.json()["spec"]["source"]["persistentVolumeClaimName"].as_str();
+    Ok(FoundSource::Snapshot {
+        snapshot: ObjectRef {
+            name: name.to_owned(),
+            uid: snapshot.metadata.uid.clone().unwrap_or_default().into(),
+        },
+        claim: claim.map(Into::into),
+    })
+}
+
+/// The PVC that restores a snapshot. It is like the member's `own`, but has the class and the size
+/// of the snapshot's PVC if that is known: only the same driver can restore it.
+pub(in crate::execute) async fn restored_manifest(
+    cluster: &Cluster,
+    workload: &WorkloadRef,
+    planned: &ObjectRef,
+    own: &Pvc,
+) -> Result<Value, ClusterError> {
+    let name = &planned.name;
+    let snapshot = read(cluster, &workload.namespace, name).await?;
+    let snapshot = snapshot.json();
+    if snapshot["metadata"]["uid"] != planned.uid.0 {
+        return Err(ClusterError::Conflict(format!(
+            "volumesnapshot/{name} was replaced"
+        )));
+    }
+
+    let saved = snapshot["metadata"]["annotations"][RESTORE_ANNOTATION].as_str();
+    let mut original = saved.and_then(|text| Pvc::decode(serde_json::from_str(text).ok()?));
+    if original.is_none()
+        && let Some(claim) = snapshot["spec"]["source"]["persistentVolumeClaimName"].as_str()
+        && is_name(claim)
+    {
+        original = cluster.namespaced(&workload.namespace).find(claim).await?;
+    }
+    let original = original.as_ref().unwrap_or(own);
+    let needed = snapshot["status"]["restoreSize"]
+        .as_str()
+        .and_then(parse_bytes);
+
+    let mut manifest = replacement_claim(own, None);
+    manifest["metadata"]["name"] = json!(restored_claim(planned));
+    manifest["spec"] = json!({
+        "accessModes": own.json()["spec"]["accessModes"],
+        "storageClassName": original.json()["spec"]["storageClassName"],
+        "resources": {
+            "requests": {"storage": needed.max(original.requested_bytes()).map(quantity)},
+        },
+        "dataSource": {"apiGroup": GROUP, "kind": VolumeSnapshot::KIND, "name": name},
+    });
+    label_claim(cluster, workload, &mut manifest).await?;
+    Ok(manifest)
 }

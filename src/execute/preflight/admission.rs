@@ -15,14 +15,15 @@ use crate::cluster::RequestMode::DryRun;
 use crate::cluster::{Api, Cause, Cluster, ClusterError, NamedBy, Ownership, Pv};
 use crate::engines;
 use crate::execute::effects::binding::temporary_reservation;
+use crate::execute::effects::debug::Debugger;
 use crate::execute::effects::migrate::Migration;
 use crate::execute::effects::{
-    fence, helper, labels, nodes, ownership, replacement, resize, rollout, routing, statefulset,
-    volume_snapshots,
+    adoption, fence, helper, labels, nodes, ownership, replacement, resize, rollout, routing,
+    statefulset, volume_snapshots,
 };
 use crate::model::{Objection, Rule, Snapshot, Verdict, Workload, keeper_name, labels_hint};
 use crate::phrase::{Quote, Text, kubectl, quantity, text};
-use crate::plan::{ObjectRef, Plan, Relocation, ResizeEffect};
+use crate::plan::{DebugTarget, ObjectRef, Plan, Relocation, ResizeEffect};
 
 const MAX_CONCURRENT_REQUESTS: usize = 16;
 
@@ -383,6 +384,16 @@ impl Sender<'_> {
                 let patch = temporary_reservation(&volume, &keeper_name(claim, volume.name()));
                 self.patch_volume(&volume, patch).await
             }
+            Request::Take { claim, volume } => {
+                let volume = self.volume(volume).await?;
+                let patch = adoption::taking(self.plan, &volume, claim);
+                self.ownership()
+                    .named_volume(&volume)
+                    .await?
+                    .patch(patch)
+                    .await
+                    .map(drop)
+            }
             Request::Reserve { claim, volume } => {
                 let volume = self.volume(volume).await?;
                 self.patch_volume(&volume, temporary_reservation(&volume, claim))
@@ -463,6 +474,12 @@ impl Sender<'_> {
                 let argv = engines::argv(&pod.operation).map_err(ClusterError::Malformed)?;
                 helper::build(self.cluster, workload, &self.plan.id, pod, &argv).await
             }
+            Creation::DebugPod(target, stage) => {
+                Box::pin(self.debugger(target).pod_manifest(stage)).await
+            }
+            Creation::SavedClaim(target, claim) => {
+                Box::pin(self.debugger(target).saved_manifest(claim)).await
+            }
             Creation::CopyPod(relocation, side) => {
                 self.migration(relocation).copy_pod_manifest(side).await
             }
@@ -474,6 +491,9 @@ impl Sender<'_> {
                 self.migration(relocation)
                     .copy_claim_manifest(relocated, old)
                     .await
+            }
+            Creation::Restored { snapshot, own } => {
+                volume_snapshots::restored_manifest(self.cluster, workload, snapshot, own).await
             }
             Creation::Keeper { claim, volume } => {
                 let mut keeper = fence::keeper_claim(claim, &self.volume(volume).await?);
@@ -499,6 +519,14 @@ impl Sender<'_> {
         match kind {
             Kind::Pod => Ok(self.pods().dry_run_create(manifest).await?.json().clone()),
             Kind::Pvc => Ok(self.claims().dry_run_create(manifest).await?.json().clone()),
+        }
+    }
+
+    fn debugger<'d>(&'d self, target: &'d DebugTarget) -> Debugger<'d> {
+        Debugger {
+            cluster: self.cluster,
+            plan: self.plan,
+            target,
         }
     }
 

@@ -133,7 +133,7 @@ fn push_once<T: PartialEq>(list: &mut Vec<T>, item: T) {
     }
 }
 
-fn lack_of(permissions: &[Permission]) -> Option<Objection> {
+pub(crate) fn lack_of(permissions: &[Permission]) -> Option<Objection> {
     if permissions.is_empty() {
         return None;
     }

@@ -11,11 +11,14 @@ use crate::cluster::{Pvc, Stored};
 use crate::engines;
 use crate::execute::effects::migrate::{Side, toleration};
 use crate::execute::effects::{elements, hold};
-use crate::model::{AddressList, FENCE_LABEL, KEEPER_LABEL, Objection, PodName, Rule, keeper_name};
+use crate::model::{
+    AddressList, FENCE_LABEL, KEEPER_LABEL, Objection, PodName, Rule, helper_pod_name, keeper_name,
+};
 use crate::phrase::quantity;
 use crate::plan::{
-    BoundVolume, Effect, EndpointTarget, Goal, HelperPod, NewVolume, ObjectRef, Plan, Rebinding,
-    RecreateStage, RelocatedClaim, Relocation, ResizeEffect, Stage, WorkloadRef,
+    Adoption, AdoptionStage, BoundVolume, DebugStage, DebugTarget, Effect, EndpointTarget, Goal,
+    HelperPod, NewVolume, ObjectRef, Plan, RESTORED_PREFIX, Rebinding, RecreateStage,
+    RelocatedClaim, Relocation, ResizeEffect, Stage, WorkloadRef, restored_claim,
 };
 
 /// The most members of one step that are checked. A stored run may have any number.
@@ -88,6 +91,11 @@ pub(super) enum Request<'a> {
         claim: &'a str,
         volume: &'a ObjectRef,
     },
+    /// The same for a PV from outside the database.
+    Take {
+        claim: &'a str,
+        volume: &'a ObjectRef,
+    },
     /// Retains a PV, and reserves it for the next PVC of this name.
     Reserve {
         claim: &'a str,
@@ -156,10 +164,17 @@ pub(super) enum Request<'a> {
 pub(super) enum Creation<'a> {
     HelperPod(&'a HelperPod),
     CopyPod(&'a Relocation, Side),
+    DebugPod(&'a DebugTarget, DebugStage),
+    /// The PVC for the copy that `debug` makes of this one.
+    SavedClaim(&'a DebugTarget, &'a Pvc),
     CopyClaim {
         relocation: &'a Relocation,
         relocated: &'a RelocatedClaim,
         old: &'a Pvc,
+    },
+    Restored {
+        snapshot: &'a ObjectRef,
+        own: &'a Pvc,
     },
     Keeper {
         claim: &'a Pvc,
@@ -175,8 +190,12 @@ pub(super) enum Creation<'a> {
 impl Creation<'_> {
     pub(super) fn kind(&self) -> Kind {
         match self {
-            Self::HelperPod(_) | Self::CopyPod(..) => Kind::Pod,
-            Self::CopyClaim { .. } | Self::Keeper { .. } | Self::NextClaim { .. } => Kind::Pvc,
+            Self::HelperPod(_) | Self::CopyPod(..) | Self::DebugPod(..) => Kind::Pod,
+            Self::SavedClaim(..)
+            | Self::CopyClaim { .. }
+            | Self::Restored { .. }
+            | Self::Keeper { .. }
+            | Self::NextClaim { .. } => Kind::Pvc,
         }
     }
 }
@@ -190,6 +209,11 @@ pub(super) enum Place<'a> {
     Elsewhere,
     /// On any node that reaches its next volumes.
     OtherVolumes(&'a Rebinding),
+    /// On any node that reaches the PV which this PVC adopts.
+    Adopted {
+        claim: &'a str,
+        volume: &'a str,
+    },
     Node(&'a str),
 }
 
@@ -326,6 +350,7 @@ impl<'a> Needs<'a> {
                 }
                 self.release(member);
             }
+            Effect::Adopt(adoption) => self.adopt(adoption),
             Effect::Rebind(rebinding) => self.rebind(rebinding),
             Effect::DeletePod { pod, .. } => {
                 self.delete(Kind::Pod, &pod.name);
@@ -346,6 +371,7 @@ impl<'a> Needs<'a> {
                 self.restart(&pod.name);
             }
             Effect::Relocate { stage, relocation } => self.relocate(*stage, relocation),
+            Effect::Debug { stage, target } => self.debug(*stage, target),
             Effect::RunHelperPod(helper) => {
                 for bound in helper.volumes.fenced() {
                     self.keeper(&bound.claim.name, &bound.volume, self.weight);
@@ -356,6 +382,28 @@ impl<'a> Needs<'a> {
             Effect::DeleteHelperPod { helper, .. } => self.delete(Kind::Pod, helper),
             Effect::Wait { .. } => {}
         }
+    }
+
+    fn debug(&mut self, stage: DebugStage, target: &'a DebugTarget) {
+        let helper = helper_pod_name(&target.member);
+        match stage {
+            DebugStage::Shell => return self.command(),
+            DebugStage::Discard => return self.delete(Kind::Pod, &helper),
+            DebugStage::Open => {}
+            DebugStage::Save | DebugStage::Restore => {
+                let objects = self.objects;
+                for ObjectRef { name, .. } in &target.claims {
+                    if let Some(claim) = objects.claim(name) {
+                        self.add(Need::Creation(Creation::SavedClaim(target, claim)));
+                    }
+                    for pod in objects.other_users(name, target.member.as_str(), self.source.plan) {
+                        self.add(Need::EndOfUse(pod, name));
+                    }
+                }
+            }
+        }
+        self.delete(Kind::Pod, &helper);
+        self.add(Need::Creation(Creation::DebugPod(target, stage)));
     }
 
     fn relocate(&mut self, stage: Stage, relocation: &'a Relocation) {
@@ -640,6 +688,53 @@ impl<'a> Needs<'a> {
         }
     }
 
+    fn adopt(&mut self, adoption: &'a Adoption) {
+        let member = adoption.member.as_str();
+        let claim = adoption.claim.as_str();
+        let objects = self.objects;
+        match &adoption.stage {
+            AdoptionStage::Restore { snapshot } => {
+                if let Some(own) = objects.claim(claim)
+                    && objects.claim(restored_claim(snapshot).as_str()).is_none()
+                {
+                    self.add(Need::Creation(Creation::Restored { snapshot, own }));
+                }
+            }
+            AdoptionStage::Discard { snapshot } => {
+                self.delete(Kind::Pvc, restored_claim(snapshot).as_str());
+            }
+            AdoptionStage::Take { volume, .. } => {
+                self.request(Request::Take { claim, volume });
+                for former in &objects.claims {
+                    if former.volume_name() == volume.name
+                        && former.name().starts_with(RESTORED_PREFIX)
+                    {
+                        self.delete(Kind::Pvc, former.name());
+                    }
+                }
+                self.keeper(claim, volume, self.weight);
+            }
+            AdoptionStage::Return { volume } => {
+                self.delete(Kind::Pvc, &keeper_name(claim, &volume.name));
+            }
+            AdoptionStage::Stop => {
+                self.hold(&adoption.member);
+                self.delete(Kind::Pod, member);
+            }
+            AdoptionStage::Swap { from, to, .. } => {
+                if let Some(to) = to {
+                    self.add(Need::LastingVolume(to));
+                    self.replace(member, claim, to, None);
+                    self.delete(Kind::Pvc, &keeper_name(claim, &to.name));
+                }
+                if let Some(from) = from {
+                    self.set_aside(claim, from);
+                    self.keeper(claim, from, Weight::Advisory);
+                }
+            }
+        }
+    }
+
     /// A PVC is deleted, and created again with `volume`.
     fn replace(
         &mut self,
@@ -740,11 +835,16 @@ impl<'a> Needs<'a> {
 
     fn release(&mut self, member: &PodName) {
         let plan = self.source.plan;
+        if let Some(place) = place_after_adoption(plan, member) {
+            self.start(member.as_str(), place);
+            return;
+        }
+
         let has_pod = self
             .objects
             .pod(member.as_str())
             .is_some_and(|pod| !pod.is_terminating());
-        let keeps_pod = has_pod && !plan.deletes_pod(member);
+        let keeps_pod = has_pod && !plan.deletes_pod(member) && plan.debug_target().is_none();
         if keeps_pod || stays_down(plan, member.as_str()) {
             return;
         }
@@ -824,6 +924,27 @@ impl<'a> Needs<'a> {
         ));
         Some(estimate)
     }
+}
+
+/// `None` unless the plan stops the member for an adoption or for its undo.
+fn place_after_adoption<'a>(plan: &'a Plan, member: &PodName) -> Option<Place<'a>> {
+    let mut place = None;
+    for step in plan.steps() {
+        if let Effect::Adopt(adoption) = &step.effect
+            && adoption.member == *member
+        {
+            if let AdoptionStage::Swap { to, .. } = &adoption.stage {
+                return Some(Place::Adopted {
+                    claim: adoption.claim.as_str(),
+                    volume: &to.as_ref()?.name,
+                });
+            }
+            if adoption.stage == AdoptionStage::Stop {
+                place = Some(Place::OwnVolumes);
+            }
+        }
+    }
+    place
 }
 
 fn rebinding_of(volume: &ObjectRef) -> String {

@@ -112,7 +112,7 @@ impl<'p> Remaining<'p> {
     /// Whether this is a new run that starts a pause, which an undo may have to end.
     pub(super) fn needs_undo_journal(&self) -> bool {
         !self.has_journal
-            && self.plan.has_pause()
+            && (self.plan.has_pause() || self.plan.debug_target().is_some())
             && !self.plan.goal.ends_outage()
             && !matches!(self.plan.goal, Goal::Undo { .. })
     }
@@ -222,7 +222,10 @@ fn is_requested_rejoin(plan: &Plan, effect: &Effect) -> bool {
 /// The first step that takes a member out of service, or pauses writes.
 fn first_stop(plan: &Plan) -> Option<usize> {
     // The steps of the engine before the eviction may drain the member.
-    if matches!(plan.goal, Goal::Restart { .. } | Goal::Evict { .. }) {
+    if matches!(
+        plan.goal,
+        Goal::Restart { .. } | Goal::Evict { .. } | Goal::Debug { .. }
+    ) {
         return Some(0);
     }
     let deletion = plan

@@ -294,6 +294,11 @@ impl Scheduler<'_> {
         let mut volumes = Vec::new();
         for claim in claim_names(pod) {
             let mut name = self.objects.claim(claim).map(Pvc::volume_name);
+            if let Place::Adopted { claim: own, volume } = place
+                && own == claim
+            {
+                name = Some(volume);
+            }
             if let Place::OtherVolumes(rebinding) = place
                 && let Some(rebound) = rebinding
                     .claims

@@ -10,7 +10,8 @@ use crate::model::{
 };
 use crate::phrase::bytes;
 use crate::plan::{BoundVolume, MemberIs, ObjectRef, RequiredReads};
-use crate::planner::{Situation, commits, configuration, rejected_login};
+use crate::planner::crash_loop::is_server_down;
+use crate::planner::{Situation, commits, configuration, debug, rejected_login};
 
 pub(super) fn describe(member: &PodName, is: &MemberIs) -> String {
     let node_or_any =
@@ -24,8 +25,11 @@ pub(super) fn describe(member: &PodName, is: &MemberIs) -> String {
         MemberIs::RunningOn { to, .. } => format!("{member} is ready on {}", node_or_any(to)),
         MemberIs::Fenced(_) => format!("{member} is fenced"),
         MemberIs::NotFailing => format!("{member} can start"),
+        MemberIs::NotCrashed => format!("{member} has not crashed"),
         MemberIs::InRange => format!("{member} is not scaled away"),
+        MemberIs::Started => format!("{member} has started"),
         MemberIs::Ready => format!("{member} is ready"),
+        MemberIs::Responding => format!("{member} responds"),
         MemberIs::InSync => format!("{member} is in sync"),
         MemberIs::Rejoined => format!("{member} is in its cluster and in sync"),
         MemberIs::Committing => format!("{member} has the replicas that its writes need"),
@@ -66,12 +70,16 @@ pub(super) fn reads(is: &MemberIs) -> RequiredReads {
             claims: true,
             ..pods
         },
-        MemberIs::InSync | MemberIs::Rejoined | MemberIs::Committing | MemberIs::WithoutClients => {
-            RequiredReads {
-                members: true,
-                ..pods
-            }
-        }
+        MemberIs::NotCrashed
+        | MemberIs::Started
+        | MemberIs::Responding
+        | MemberIs::InSync
+        | MemberIs::Rejoined
+        | MemberIs::Committing
+        | MemberIs::WithoutClients => RequiredReads {
+            members: true,
+            ..pods
+        },
     }
 }
 
@@ -117,6 +125,12 @@ pub(super) fn judge(situation: &Situation<'_>, member: &PodName, is: &MemberIs) 
         MemberIs::InRange => Verdict::broken(format!(
             "{member} was removed by a scale-down: scale up again, or abandon the run"
         )),
+        MemberIs::NotCrashed => match debug::crash(situation, member) {
+            Some(why) => Verdict::broken(format!("{member} does not start: {why}")),
+            None => judge(situation, member, &MemberIs::NotFailing),
+        },
+        MemberIs::Started => has_started(situation, member),
+        MemberIs::Responding => responds(situation, member),
         MemberIs::InSync => is_in_sync(situation, member),
         MemberIs::Rejoined => has_rejoined(situation, member),
         MemberIs::Committing => commits::judge(situation, member),
@@ -294,6 +308,33 @@ pub(in crate::planner) fn is_ready(row: &Row) -> Verdict {
     }
 }
 
+/// Judges [`MemberIs::Started`]. A peer may refuse commands while it joins its cluster.
+fn has_started(situation: &Situation<'_>, pod: &PodName) -> Verdict {
+    if let Some(server) = situation.topology.member(pod)
+        && matches!(server.role, Known::Value(Role::Primary | Role::Replica))
+    {
+        return Verdict::Holds;
+    }
+    judge(situation, pod, &MemberIs::Ready)
+}
+
+/// Judges [`MemberIs::Responding`].
+fn responds(situation: &Situation<'_>, pod: &PodName) -> Verdict {
+    let server = situation.topology.member(pod);
+    if server.is_some_and(|server| server.rejects_login) {
+        return Verdict::Holds;
+    }
+
+    let ready = judge(situation, pod, &MemberIs::Ready);
+    if situation.engine.is_generic()
+        || situation.topology.has_role(pod)
+        || server.is_some_and(|server| server.obstacle.is_some())
+    {
+        return ready;
+    }
+    ready.and(Verdict::not_yet(format!("{pod} does not respond yet")))
+}
+
 /// Judges [`MemberIs::InSync`].
 fn is_in_sync(situation: &Situation<'_>, pod: &PodName) -> Verdict {
     let topology = &situation.topology;
@@ -381,6 +422,7 @@ pub(in crate::planner) fn has_rejoined(situation: &Situation<'_>, pod: &PodName)
         .primaries()
         .find(|member| member.pod != *pod);
     match (role, other_primary) {
+        (Some(Role::Primary), _) if situation.topology.has_independent_servers() => Verdict::Holds,
         (Some(Role::Primary), Some(other)) if situation.topology.has_manual_roles() => {
             Verdict::broken(format!("{pod} and {} both accept writes", other.pod))
         }
@@ -392,9 +434,41 @@ pub(in crate::planner) fn has_rejoined(situation: &Situation<'_>, pod: &PodName)
             has_all_copies(situation, pod)
         }
         (Some(Role::Peer), _) => is_in_sync(situation, pod).and(has_all_copies(situation, pod)),
+        (Some(Role::Replica), None) if follows_outside_server(situation, pod) => Verdict::Holds,
         _ if rejected_login::follows_rejecting_primary(situation, pod) => Verdict::Holds,
         _ => is_in_sync(situation, pod),
     }
+}
+
+/// Whether a replica receives changes from a server outside the plan, to which no lag can be
+/// measured. While a replica is down, nothing may link its StatefulSet to that of its primary.
+fn follows_outside_server(situation: &Situation<'_>, pod: &PodName) -> bool {
+    let Some(replica) = situation.topology.member(pod) else {
+        return false;
+    };
+    let is_measured = replica
+        .lag
+        .as_ref()
+        .is_some_and(|lag| lag.bytes.value().is_some() || lag.delay_ms.value().is_some());
+    (situation.topology.upstream.is_some() || has_no_member_as_source(situation, replica))
+        && replica.receiving == Some(Known::Value(true))
+        && !replica.replay_paused
+        && !is_measured
+}
+
+/// Whether no member can be the source of a replica. The engines report an upstream only while all
+/// members respond, but a server that is down sends no changes either.
+fn has_no_member_as_source(situation: &Situation<'_>, replica: &Member) -> bool {
+    let Some(source) = &replica.source else {
+        return false;
+    };
+    situation.database.rows.iter().all(|row| {
+        let is_other_host = situation
+            .pod(&row.pod)
+            .is_some_and(|pod| !pod.is_host(source));
+        is_other_host
+            && (row.role == Known::Value(Role::Replica) || is_server_down(situation, &row.pod))
+    })
 }
 
 /// Whether the shards, partitions, queues and votes of a peer count again.

@@ -470,6 +470,7 @@ fn helper_pod_succeeded(situation: &Situation<'_>, name: &str, run: &RunId) -> V
             Phase::Ended(end) => Some(
                 match Outcome::of_script(end.message.unmarked(), end.message.unmarked()) {
                     Outcome::Done(why)
+                    | Outcome::Warned(why)
                     | Outcome::Again(why)
                     | Outcome::Failed(why)
                     | Outcome::Unknown(why) => why,

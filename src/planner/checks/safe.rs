@@ -5,7 +5,7 @@ use crate::plan::{Check, Effect, Goal, Plan, RequiredReads, SafeTo};
 use crate::planner::promote::{self, loss};
 use crate::planner::scale::objections::{check_data_kept, scale_down_objections};
 use crate::planner::scale::{down, up};
-use crate::planner::{Situation, drain, migrate, restart};
+use crate::planner::{Situation, debug, drain, migrate, restart};
 
 pub(super) fn describe(to: &SafeTo) -> String {
     match to {
@@ -21,7 +21,9 @@ pub(super) fn describe(to: &SafeTo) -> String {
         } => format!("{pod} is safe to migrate to {node}"),
         SafeTo::Move { pod, to: None } => format!("{pod} is safe to migrate to another node"),
         SafeTo::Empty(pod) => format!("other members have all data of {pod}"),
-        SafeTo::Evict { pod, .. } => format!("{} is safe to stop", pod.name),
+        SafeTo::Debug { pod, .. } | SafeTo::Evict { pod, .. } => {
+            format!("{} is safe to stop", pod.name)
+        }
         SafeTo::Restart { pod, .. } => format!("{} is safe to restart", pod.name),
     }
 }
@@ -36,12 +38,10 @@ pub(super) fn reads(to: &SafeTo) -> RequiredReads {
             usage: true,
             ..everything
         },
-        // A setting that the candidate is about to get is no objection.
-        SafeTo::Promote(_) => RequiredReads {
-            configuration: true,
-            ..everything
-        },
-        SafeTo::Evict { .. } | SafeTo::Restart { .. } => everything,
+        SafeTo::Promote(_)
+        | SafeTo::Debug { .. }
+        | SafeTo::Evict { .. }
+        | SafeTo::Restart { .. } => everything,
         SafeTo::ContinuePromotion(_) | SafeTo::Lose { .. } => RequiredReads {
             data_loss: true,
             ..everything
@@ -72,6 +72,7 @@ pub(super) fn judge(situation: &Situation<'_>, plan: &Plan, to: &SafeTo) -> Verd
         SafeTo::ContinuePromotion(pod) => promote::new_risks(situation, pod, plan),
         SafeTo::Move { pod, to } => migrate::recheck(situation, pod, to.as_ref(), plan),
         SafeTo::Empty(pod) => Vec::from_iter(migrate::check_other_copies(situation, pod)),
+        SafeTo::Debug { pod, state } => debug::recheck(situation, plan, pod, *state),
         SafeTo::Evict { pod, state } => drain::recheck(situation, plan, pod, *state),
         SafeTo::Restart { pod, state } => {
             let Some(rolling) = plan.rolling().cloned() else {

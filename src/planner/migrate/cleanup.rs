@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use crate::analyze::facts::PodState;
 use crate::model::{
     Claim, ClaimReference, Code, Node, NodeName, Objection, ObjectionKind, Overrides, Pod, PodName,
-    RETAINED_LABEL, Resource, RetainedData, Rule, Volume,
+    RETAINED_LABEL, Resource, RetainedData, Rule, SavedCopy, Volume,
 };
 use crate::phrase::{Text, bytes, count, duration, kubectl, text};
 use crate::plan::{
@@ -15,7 +15,7 @@ use crate::plan::{
     RolesHave, RunId, Step, Timeout, Undo, VolumeIs, When,
 };
 use crate::planner::checks::has_rejoined;
-use crate::planner::{Refusal, Situation, access, hold};
+use crate::planner::{Refusal, Situation, access, debug, helper, hold};
 
 /// Timeout for a provisioner to delete a volume.
 const DELETE_VOLUME_TIMEOUT: Timeout = Timeout::seconds(300);
@@ -39,6 +39,9 @@ pub struct Cleanup {
     pub is_unattended: bool,
     /// The members that an abandoned run may have stopped as a primary, according to the journals.
     pub stopped_primaries: Vec<PodName>,
+    /// The members whose volumes may still have the helper pod of `debug`, according to the
+    /// journals.
+    pub debugged: Vec<PodName>,
 }
 
 /// The members of the StatefulSet, also removed ones, that have old volumes or an out-of-service
@@ -97,7 +100,37 @@ pub fn cleanup(
     let mut steps = Vec::new();
     let mut notes = Vec::new();
     let mut contents = Vec::new();
-    for member in &members_with_leftovers(situation, request) {
+    let mut saved = SavedCopy::all(situation.snapshot, situation.workload);
+    saved.retain(|copy| {
+        request
+            .member
+            .as_ref()
+            .is_none_or(|only| *only == copy.member)
+    });
+    let mut members = members_with_leftovers(situation, request);
+    // The copies of `debug` are PVCs, so a user without rights on PVs can delete them.
+    if !saved.is_empty() && !objections.is_empty() {
+        objections.clear();
+        members.clear();
+        notes.push(text!("old PVs and taints are unknown, and are not removed"));
+    }
+    for SavedCopy { member, claim, .. } in &saved {
+        let note = format!(
+            "pvc/{} has the files of {member} from before `debug`",
+            claim.meta.name
+        );
+        objections.extend(check_member(situation, member, true));
+        if request.is_unattended {
+            let objection = Rule::Diverged
+                .permanent(note.as_str())
+                .requirement("a repair may have discarded data");
+            objections.push(objection.fix("check that the database has all data"));
+        }
+        steps.push(delete_copy_step(situation, member, claim));
+        contents.push(Text::from(note));
+    }
+
+    for member in &members {
         let volumes = old_volumes(situation, member);
         let tainted = tainted_nodes(situation, member);
         objections.extend(
@@ -132,7 +165,7 @@ pub fn cleanup(
             }
         )
     });
-    let fate = if erases {
+    let fate = if erases || !saved.is_empty() {
         "is deleted, and cannot be restored"
     } else {
         "is no longer available in Kubernetes"
@@ -204,6 +237,10 @@ fn release(
             step.requires
                 .push(Check::Roles(RolesHave::NoSuccessorOf(member.clone())));
             objections.extend(check_only_primary(situation, request, &member));
+        }
+        objections.extend(debug::check_half_restored(situation, &member));
+        if request.debugged.contains(&member) {
+            steps.push(helper::delete_step(&member));
         }
         steps.push(step);
     }
@@ -424,6 +461,19 @@ fn not_erased_note(situation: &Situation<'_>, volume: &Volume) -> Option<Text> {
     Some(text!(
         "{why}: the data of pv/{name} is not erased from its disk"
     ))
+}
+
+fn delete_copy_step(situation: &Situation<'_>, member: &PodName, copy: &Claim) -> Step {
+    let claim = ObjectRef::of(&copy.meta);
+    let undo = Undo::Impossible {
+        why: text!("pvc/{} is deleted", claim.name),
+    };
+    let mut step = Step::idempotent(Effect::DeleteClaim { claim }, undo, REQUEST_TIMEOUT);
+    if situation.workload.has_member(member.as_str()) {
+        step.requires
+            .push(Check::Member(member.clone(), MemberIs::Ready));
+    }
+    step
 }
 
 fn delete_volume_step(situation: &Situation<'_>, member: &PodName, volume: &Volume) -> Step {

@@ -200,8 +200,9 @@ fn phases(
             undo_by(Stage::Discard, relocation),
             PREPARE_TIMEOUT,
         ),
-        step(Stage::Copy, undone_by_discard, COPY_TIMEOUT),
     ];
+    live.append(&mut maintenance.early);
+    live.push(step(Stage::Copy, undone_by_discard, COPY_TIMEOUT));
     live.append(&mut maintenance.before);
 
     // Cordon only after the copy: a pod that restarts during the copy must be able to return to its

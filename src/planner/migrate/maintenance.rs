@@ -10,6 +10,8 @@ use crate::planner::{Situation, commits};
 
 /// The engine's steps before and after the downtime of a member.
 pub(super) struct MaintenanceSteps {
+    /// Steps before the copy, so that their files are not copied during the downtime.
+    pub(super) early: Vec<Step>,
     /// Steps before the node is cordoned, so that they are undone after it is uncordoned.
     pub(super) before: Vec<Step>,
     /// The checks that the member has rejoined on its old node.
@@ -25,6 +27,7 @@ impl MaintenanceSteps {
         let request = situation.maintenance_request(&member.row.pod);
         let Maintenance {
             objections: _,
+            early,
             mut before,
             rejoined_when,
             after,
@@ -46,6 +49,7 @@ impl MaintenanceSteps {
             Some(_) | None => healthy_after_undo,
         };
         Self {
+            early,
             before,
             rejoined_when: rejoined,
             healthy_when,

@@ -39,7 +39,7 @@ pub(super) use cleanup::check_node_stable;
 pub use cleanup::{Cleanup, cleanup, members_with_leftovers};
 use maintenance::{MaintenanceSteps, all_healthy};
 use objections::MoveKind;
-pub(super) use objections::recheck;
+pub(super) use objections::{check_owner, recheck};
 pub(super) use rebuild::check_other_copies;
 pub(super) use recovery::are_new_volumes_unused;
 pub use recovery::migration_state;
@@ -223,7 +223,10 @@ pub fn migrate(
     };
     plan.caveats
         .extend(consumers::caveats(situation, pod_name, next_log));
-    if !is_rebuild {
+    if is_rebuild {
+        let fill = super::helper::plan_fill(situation, pod_name);
+        plan.caveats.extend(fill.caveat);
+    } else {
         plan = super::configuration::around_restart(situation, pod_name, true, plan);
     }
     Ok(plan)
@@ -384,8 +387,17 @@ fn stays_cordoned_note(member: &MemberVolumes<'_>) -> Option<Text> {
     ))
 }
 
-/// Notes on lost emptyDir data, the PVC retention policy and closed sessions.
+/// Notes on a member that returns with its own data.
 fn restart_notes(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Text> {
+    eviction_notes(situation, member, situation.stop_notes(&member.row.pod))
+}
+
+/// Notes on lost emptyDir data, the PVC retention policy and closed sessions.
+fn eviction_notes(
+    situation: &Situation<'_>,
+    member: &MemberVolumes<'_>,
+    of_engine: Vec<Text>,
+) -> Vec<Text> {
     let pod_name = &member.row.pod;
     let volumes = situation.workload.template.ephemeral_volumes.iter();
     let empty_dirs = volumes
@@ -398,7 +410,7 @@ fn restart_notes(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<T
         });
     let mut notes: Vec<Text> = empty_dirs
         .chain(situation.restart_note())
-        .chain(situation.stop_notes(pod_name))
+        .chain(of_engine)
         .chain(super::outage_note(situation, &member.row.pod).map(Text::from))
         .chain(super::redundancy_note(situation, &member.row.pod))
         .collect();

@@ -159,7 +159,7 @@ pub(in crate::planner) fn recheck(
     }
 }
 
-fn check_owner(situation: &Situation<'_>) -> Option<Objection> {
+pub(in crate::planner) fn check_owner(situation: &Situation<'_>) -> Option<Objection> {
     let owner = situation
         .database
         .head

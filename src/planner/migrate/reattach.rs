@@ -25,7 +25,8 @@ pub(super) fn plan_reattach(
     let candidates = fit::candidates(situation, member);
     let sole_candidate = fit::sole_candidate(requested_node, &candidates);
     let mut maintenance = MaintenanceSteps::of(situation, member);
-    let mut steps = std::mem::take(&mut maintenance.before);
+    let mut steps = std::mem::take(&mut maintenance.early);
+    steps.append(&mut maintenance.before);
     if !member.node.unschedulable {
         steps.push(cordon(member, maintenance.rejoined_when.clone()));
     }

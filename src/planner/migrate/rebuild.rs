@@ -6,8 +6,8 @@ use super::copy::{
     neighbour_notes, relocate, stage_step, undo_by,
 };
 use super::{
-    MemberVolume, MemberVolumes, Migrate, MoveSteps, downtime_phase, evict, eviction_phase,
-    restart_notes, stays_cordoned_note,
+    MemberVolume, MemberVolumes, Migrate, MoveSteps, downtime_phase, evict, eviction_notes,
+    eviction_phase, stays_cordoned_note,
 };
 use crate::analyze::facts::PodState;
 use crate::analyze::find_diverged;
@@ -100,7 +100,12 @@ pub(in crate::planner) fn check_other_copies(
             .member(name)
             .and_then(|member| member.followers.as_ref())
             .filter(|all| !all.is_empty());
-        let doubts = [Code::TwoPrimaries, Code::StalePrimary, Code::PrimaryBehind];
+        let doubts = [
+            Code::TwoPrimaries,
+            Code::StalePrimary,
+            Code::PrimaryBehind,
+            Code::DataDirectoryShared,
+        ];
         let doubt = situation
             .database
             .findings
@@ -407,7 +412,11 @@ fn replace_running(
     let wait = Effect::Wait {
         description: format!("wait for {pod} to be ready"),
     };
-    let mut start = Step::idempotent(wait, no_undo("it changes nothing"), Rebuild::TIMEOUT);
+    let mut start = Step::idempotent(
+        wait,
+        Undo::not_needed("it changes nothing"),
+        Rebuild::TIMEOUT,
+    );
     start.ensures.push(runs_on_new_volumes(relocation));
     if fill.after.is_empty() {
         start.ensures.extend(fill.resynced_when.clone());
@@ -452,7 +461,7 @@ fn replace_absent(situation: &Situation<'_>, relocation: &Relocation) -> Vec<Pha
             pod,
             grace_seconds: 0,
         };
-        let undo = no_undo("the StatefulSet recreates the pod");
+        let undo = Undo::not_needed("the StatefulSet recreates the pod");
         stop.push(Step {
             when: When::UnlessApplied,
             ..Step::observed(delete, deleted, undo, API_STAGE_TIMEOUT)
@@ -529,7 +538,11 @@ fn resync_steps(relocation: &Relocation, fill: &Rebuild) -> Vec<Step> {
     let ensures = started.into_iter().chain([in_sync]).collect();
     steps.push(Step {
         ensures,
-        ..Step::idempotent(wait, no_undo("it changes nothing"), Rebuild::TIMEOUT)
+        ..Step::idempotent(
+            wait,
+            Undo::not_needed("it changes nothing"),
+            Rebuild::TIMEOUT,
+        )
     });
 
     // The PVCs of the sources are checked only now: if a source has lost its data, the old volume
@@ -537,7 +550,7 @@ fn resync_steps(relocation: &Relocation, fill: &Rebuild) -> Vec<Step> {
     let finalize = stage_step(
         Stage::Finalize,
         relocation,
-        no_undo("the old volume is kept"),
+        Undo::not_needed("the old volume is kept"),
         API_STAGE_TIMEOUT,
     );
     steps.push(Step {
@@ -617,12 +630,6 @@ fn swap_step(situation: &Situation<'_>, relocation: &Relocation, undo: Undo) -> 
     }
 }
 
-fn no_undo(why: &str) -> Undo {
-    Undo::NotNeeded {
-        why: why.to_owned(),
-    }
-}
-
 fn notes(
     situation: &Situation<'_>,
     member: &MemberVolumes<'_>,
@@ -649,16 +656,15 @@ fn notes(
         ));
         notes
             .push("the taint only keeps new pods off a node; running pods are not affected".into());
-        notes.extend(
-            stays_cordoned_note(member)
-                .into_iter()
-                .chain(restart_notes(situation, member)),
-        );
-        if situation.topology.is_delayed(&member.row.pod) {
-            // These describe a member that returns with its old data and its delay.
-            let of_restart = situation.stop_notes(&member.row.pod);
-            notes.retain(|note| !of_restart.contains(note));
-        }
+        notes.extend(stays_cordoned_note(member));
+
+        // The engine would describe a member that returns with its old data and its delay.
+        let of_engine = if situation.topology.is_delayed(pod) {
+            Vec::new()
+        } else {
+            situation.stop_notes(pod)
+        };
+        notes.extend(eviction_notes(situation, member, of_engine));
     }
     notes
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Planning, election};
+use super::{Planning, election, governing};
 use crate::analyze::facts::poolers::{PROXIES, proxy};
 use crate::analyze::facts::route::{Route, address_list, future_pod, gives_names, is_in_selector};
 use crate::analyze::{POD_NAME_LABEL, is_for_writes, is_primary_label};
@@ -380,10 +380,12 @@ pub(in crate::planner) fn check_route(
     let mut objections = Vec::new();
     for service in &route.fixed {
         if !gives_names(service, set) && (has_manual_roles || is_for_writes(service)) {
-            objections.push(refuse(
-                describe(service),
-                select_by_name_hint(service, name),
-            ));
+            let fix = if governing::keeps_selector(situation, service, &primary.name()) {
+                governing::move_writers_hint(situation, route, service, primary, None)
+            } else {
+                select_by_name_hint(service, name)
+            };
+            objections.push(refuse(describe(service), fix));
         }
     }
 
@@ -421,7 +423,7 @@ fn select_by_name_hint(service: &Service, pod: &str) -> Text {
     )
 }
 
-fn new_service_hint(situation: &Situation<'_>, primary: &Pod) -> Text {
+pub(super) fn new_service_hint(situation: &Situation<'_>, primary: &Pod) -> Text {
     let name = format!("{}-rw", situation.workload.database_name());
     let namespace = situation.namespace();
     let pods = situation

@@ -10,7 +10,7 @@ use super::clients::{ClientRouting, check_route, endpoints_restored, pod_or_temp
 use super::parts::{PlanParts, ask_engine};
 use super::phases::{self, Promoted, only_primaries};
 use super::volumes::VolumeExchange;
-use super::{Planning, Promote, election, fence, role_reset};
+use super::{Planning, Promote, election, fence, governing, role_reset};
 use crate::engine::{ExchangeDetails, MemberServer, PromotionRequest, Takeover};
 use crate::model::{Objection, PodName, Rule, UpdateStrategy};
 use crate::phrase::text;
@@ -461,11 +461,9 @@ pub(super) fn why_primary_stays(
     let mut reasons = Vec::from_iter(role_reset::check_fixed_roles(situation));
 
     if let Some(route) = situation.routes.to(primary).value() {
-        reasons.extend(check_route(
-            situation,
-            route,
-            &pod_or_template(situation, primary),
-        ));
+        let pod = pod_or_template(situation, primary);
+        reasons.extend(check_route(situation, route, &pod));
+        reasons.extend(governing::check_names(situation, route, &pod, successor));
     }
     reasons.extend(pooler::check_follow(situation, primary));
 

@@ -4,7 +4,6 @@ use super::clients::plan_failover_routing;
 use super::parts::{PlanParts, ask_engine};
 use super::phases::{self, Promoted, only_primaries};
 use super::{Planning, candidates, failed_primary, fence, loss, pod_fence, role_reset};
-use crate::engine::replication::check_dns_name;
 use crate::engine::{FailedPrimary, FailoverDetails, PromotionRequest, Redirect, Rejoin};
 use crate::model::{Objection, PodName};
 use crate::phrase::{Text, text};
@@ -26,28 +25,27 @@ impl Failover {
         failed: FailedPrimary,
         mut members: PromotionRequest<'_>,
     ) -> Self {
-        let method = situation.engine.promotion_methods().failover;
-        let mut promotion = ask_engine(situation, method, &members, &failed);
         let mut clients = plan_failover_routing(situation, &failed.pod, &members.candidate);
 
-        // The candidate needs a DNS name only once another member connects to it.
+        // The candidate needs a DNS name only once another member connects to it. A failover
+        // manager has its own addresses.
         let to = members.candidate.name();
         let set = situation.set_of(to.as_str());
-        let lacks_name = check_dns_name(&members.candidate)
-            .is_some_and(|objection| promotion.objections.contains(&objection));
+        let lacks_name = members.candidate.host.is_none() && situation.topology.has_manual_roles();
         let gets_name = clients.repoints(set.service.as_str());
         if lacks_name && !set.service.is_empty() && (gets_name || members.siblings.is_empty()) {
             members.candidate.host =
                 Some(format!("{to}.{}.{}.svc", set.service, set.meta.namespace));
-            promotion = ask_engine(situation, method, &members, &failed);
             if !gets_name {
-                promotion.notes.push(text!(
+                clients.notes.push(text!(
                     "{to} has no DNS name: no member can rejoin until service/{} selects it",
                     set.service
                 ));
             }
         }
 
+        let method = situation.engine.promotion_methods().failover;
+        let promotion = ask_engine(situation, method, &members, &failed);
         if promotion.details.redirect == Redirect::ByFailoverManager {
             clients.delegate_to_failover_manager();
         }
@@ -91,6 +89,7 @@ impl Failover {
             unreplicated,
             redirect,
             rejoin,
+            verify,
         } = &promotion.details;
         let goal = Goal::Promote {
             from: Some(from.clone()),
@@ -168,10 +167,7 @@ impl Failover {
                 plan.interim_notes
                     .extend(pod_fence::notes(situation, failed));
                 let steps = fence::rejoin(situation, failed, rejoin.as_ref());
-                phases.push(Phase {
-                    on_failure: OnFailure::Conclude,
-                    ..promoted.phase(steps)
-                });
+                phases.push(promoted.concluding(steps));
             }
             Err(why) => {
                 plan.left_down.push(fence::left_down(situation, failed));
@@ -185,6 +181,7 @@ impl Failover {
             }
         }
         phases.push(promoted.redirecting(clients.repeated_steps()));
+        phases.push(promoted.concluding(verify.clone()));
 
         guard_undo(&mut phases, parts);
         plan.interim_notes.extend(ordered_ready_note(situation, to));

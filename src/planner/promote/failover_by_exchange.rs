@@ -12,7 +12,7 @@ use crate::plan::{
     AppliedWhen, Check, Effect, Goal, ObjectRef, OnFailure, OnInterruption, Phase, Plan, PodIs,
     Step,
 };
-use crate::planner::{Situation, commits, hold};
+use crate::planner::{Situation, commits, configuration, hold};
 
 /// See [`Method::FailoverByExchange`](super::Method::FailoverByExchange).
 pub struct FailoverByExchange<'a> {
@@ -69,6 +69,7 @@ impl<'a> FailoverByExchange<'a> {
         let FailoverByExchangeDetails {
             unreplicated,
             takeover,
+            verify,
         } = &promotion.details;
         let goal = Goal::Exchange {
             primary: from.clone(),
@@ -144,20 +145,25 @@ impl<'a> FailoverByExchange<'a> {
         phases.push(take_over);
 
         // Give the candidate the old volumes, fenced, and let the other replicas follow.
-        let mut attach =
-            Promoted::new(from, [to], &[]).phase([volumes.rebind(to, true), hold::release(to)]);
+        let promoted = Promoted::new(from, [to], &[]);
+        let mut attach = promoted.phase([volumes.rebind(to, true), hold::release(to)]);
         attach.steps.extend(promotion.after.clone());
         attach.outage = commits::outage_after_failover(situation, to, siblings);
         attach
             .steps
             .extend(clients.write_test(planning, &future_server(situation, failed)));
         phases.push(attach);
+        phases.push(promoted.concluding(verify.clone()));
         plan.left_down
             .push(volumes.fenced_candidate(situation, failed.lost_node()));
 
         failover::guard_undo(&mut phases, parts);
         let plan = phases::keeping_source(plan.with_phases(phases));
-        Ok(phases::rechecking(plan, to))
+        let plan = phases::rechecking(plan, to);
+        let primary = future_server(situation, failed);
+        Ok(configuration::around_failover_by_exchange(
+            situation, &primary, to, plan,
+        ))
     }
 }
 

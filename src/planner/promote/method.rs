@@ -14,6 +14,7 @@ use super::volumes::VolumeExchange;
 use super::{Planning, Promote, checks, flags, obstacles, parts, refusal};
 use crate::engine::{LeaderTransfer, OldPrimary};
 use crate::model::{Objection, PodName, Rule};
+use crate::phrase::text;
 use crate::plan::{Plan, RunId, Step};
 use crate::planner::{Refusal, Situation, configuration, consumers, recover};
 
@@ -64,6 +65,21 @@ pub fn choose_method<'a>(
     request: &Promote,
 ) -> Result<Choice<'a>, Refusal> {
     let is_failover = request.failover.is_some();
+    // Restarts can erase all traces of a replication that was set up by hand, so the user may still
+    // end that split brain.
+    let keeps_one = situation.topology.has_independent_servers()
+        && !is_failover
+        && requested.is_some_and(|to| situation.is_primary(to));
+    if situation.topology.separation.is_some() && !keeps_one {
+        let objection = Rule::NotReplicated
+            .permanent("no server replicates from another")
+            .fix(text!(
+                "{} shows what to do",
+                situation.command("status", "")
+            ));
+        return Err(refusal(situation, requested, request, vec![objection]));
+    }
+
     let leader_transfer = situation.engine.leader_transfer;
 
     if is_failover && situation.topology.has_lost_majority {

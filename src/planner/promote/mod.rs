@@ -16,6 +16,7 @@ mod failover_by_exchange;
 pub(super) mod fence;
 mod flags;
 mod full_volume;
+mod governing;
 pub(super) mod loss;
 mod method;
 mod obstacles;

@@ -3,7 +3,7 @@
 
 use itertools::Itertools;
 
-use super::{Promote, exchange};
+use super::{Promote, exchange, governing};
 use crate::analyze::facts::route::gives_names;
 use crate::model::{Objection, ObjectionKind, PodName, Rule};
 use crate::phrase::{Text, text};
@@ -66,7 +66,9 @@ fn after_new_selectors(
     let mut found = Vec::new();
     if let Some(route) = situation.routes.to(primary).value() {
         for service in &route.fixed {
-            if gives_names(service, situation.set_of(primary.as_str())) {
+            if gives_names(service, situation.set_of(primary.as_str()))
+                || governing::keeps_selector(situation, service, primary)
+            {
                 continue;
             }
             if let Some(objection) = gitops::check_service_owner(service) {

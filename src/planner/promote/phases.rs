@@ -67,6 +67,14 @@ impl Promoted {
         Phase::of(steps).holding(self.holds.clone())
     }
 
+    /// A phase whose failure ends the run, so that it blocks no repair and no further failover.
+    pub(super) fn concluding(&self, steps: impl IntoIterator<Item = Step>) -> Phase {
+        Phase {
+            on_failure: OnFailure::Conclude,
+            ..self.phase(steps)
+        }
+    }
+
     /// A phase that sends clients to the new primary.
     pub(super) fn redirecting(&self, steps: Vec<Step>) -> Phase {
         self.phase(steps).holding(self.is_promoted.clone())

@@ -5,7 +5,9 @@ use std::path::Path;
 
 use super::fence::REQUEST_TIMEOUT;
 use super::{Promote, capacity};
-use crate::model::{Claim, Node, NodeName, Objection, PodName, Rule, Volume, Workload};
+use crate::model::{
+    Claim, Node, NodeName, Objection, PodName, RELOCATION_TAINT, Rule, Volume, Workload,
+};
 use crate::phrase::{Text, list, quantity, text};
 use crate::plan::{DownMember, Effect, ObjectRef, Rebinding, ReboundClaim, Step, Undo};
 use crate::planner::migrate::scheduling_conflicts;
@@ -126,7 +128,9 @@ impl<'a> VolumeExchange<'a> {
         exchange.pairs = pair_volumes(situation, primary, candidate)
             .map_err(|objection| exchange.explain(objection))?;
         exchange.delay =
-            exchange.why_unschedulable(situation, candidate, |pair| pair.of_primary.volume);
+            exchange.why_unschedulable(situation, &situation.snapshot.nodes, candidate, |pair| {
+                pair.of_primary.volume
+            });
         Ok(exchange)
     }
 
@@ -175,15 +179,34 @@ impl<'a> VolumeExchange<'a> {
             found.extend(pair.of_primary.check_replaceable_by(pair.of_candidate));
             found.extend(pair.of_candidate.check_replaceable_by(pair.of_primary));
         }
-        if let Some(why) =
-            self.why_unschedulable(situation, &self.primary, |pair| pair.of_candidate.volume)
-        {
-            found.push(Rule::Target.permanent(format!("{} could not start: {why}", self.primary)));
-        }
+        found.extend(self.check_node_for_primary(situation));
         found
             .into_iter()
             .map(|objection| self.explain(objection))
             .collect()
+    }
+
+    fn check_node_for_primary(&self, situation: &Situation<'_>) -> Option<Objection> {
+        let reason_on = |nodes: &[Node]| {
+            let why = self.why_unschedulable(situation, nodes, &self.primary, |pair| {
+                pair.of_candidate.volume
+            })?;
+            Some(format!("{} could not start: {why}", self.primary))
+        };
+        let reason = reason_on(&situation.snapshot.nodes)?;
+
+        let mut unreserved = situation.snapshot.nodes.clone();
+        for node in &mut unreserved {
+            node.taints
+                .retain(|taint| !taint.key.starts_with(RELOCATION_TAINT));
+        }
+        if let Some(lasting) = reason_on(&unreserved) {
+            return Some(Rule::Target.permanent(lasting));
+        }
+        Some(Rule::Target.transient(reason).fix(
+            "wait until the run that has set this taint removes it; if that run was interrupted, \
+             resume or undo it",
+        ))
     }
 
     /// The PVCs that would leave a directory with their name to the other member.
@@ -219,6 +242,7 @@ impl<'a> VolumeExchange<'a> {
     fn why_unschedulable(
         &self,
         situation: &Situation<'_>,
+        nodes: &[Node],
         member: &PodName,
         side: fn(&Pair<'a>) -> &'a Volume,
     ) -> Option<String> {
@@ -237,7 +261,7 @@ impl<'a> VolumeExchange<'a> {
         let reaches_volumes =
             |node: &&Node| volumes.iter().all(|volume| volume.is_accessible_from(node));
         let mut reasons = Vec::new();
-        for node in situation.snapshot.nodes.iter().filter(reaches_volumes) {
+        for node in nodes.iter().filter(reaches_volumes) {
             match scheduling_conflicts(situation, set, node, &stopped).as_slice() {
                 [] => return None,
                 [why, ..] => reasons.push(format!("node/{}: {why}", node.meta.name)),
@@ -437,12 +461,7 @@ fn find_volumes<'a>(
 /// Only the PVCs that belong to one member are exchanged.
 fn check_data_on_own_claims(situation: &Situation<'_>, member: &PodName) -> Option<Objection> {
     let set = situation.set_of(member.as_str());
-    let name = situation.container_of(member);
-    let server = set
-        .template
-        .containers
-        .iter()
-        .find(|container| container.name == name)?;
+    let server = situation.server_template(member)?;
     let own_claims = situation.snapshot.own_claims(set, member);
     let is_own = |volume: &str| own_claims.iter().any(|(own, _)| *own == volume);
     let mounts_own = server.mounts.iter().any(|(volume, _)| is_own(volume));

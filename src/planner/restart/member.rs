@@ -95,20 +95,25 @@ pub(in crate::planner) fn replace(
     let pod = ObjectRef::of(&situation.pod(member)?.meta);
     let Maintenance {
         objections: _,
-        before: mut steps,
+        early: mut steps,
+        before,
         rejoined_when,
         mut after,
     } = if is_awaited {
         maintenance(situation, row)
     } else {
         // Nothing would revert the engine's settings for a member that stays down.
-        let mut before = maintenance(situation, row).before;
+        let Maintenance {
+            early, mut before, ..
+        } = maintenance(situation, row);
         before.retain(|step| matches!(step.undo, Undo::NotNeeded { .. }));
         Maintenance {
+            early,
             before,
             ..Maintenance::default()
         }
     };
+    steps.extend(before);
     for step in &mut steps {
         // The member may never return, and the undo must not block its repair.
         if let Undo::Reverse(reversal) = &mut step.undo {

@@ -322,7 +322,7 @@ fn pod_actions(situation: &Situation<'_>, restart: &Restart) -> Result<Schedule,
 
     objections.extend(rollout::check_canary(situation, restart));
     if !pending.is_empty() {
-        objections.extend(safety::check_new_template(restart));
+        objections.extend(safety::check_new_template(situation, restart));
     }
     for row in pending {
         let has_switchover = match switchover(situation, restart, row, is_healthy) {
@@ -374,12 +374,14 @@ fn pod_actions(situation: &Situation<'_>, restart: &Restart) -> Result<Schedule,
         let is_next =
             actions.is_empty() || (actions == [Action::Hold] && row.state != PodState::Ready);
         let mut found = safety::check_member(situation, row, has_switchover);
-        found.extend(safety::check_start_script(
-            situation,
-            restart,
-            row,
-            has_switchover,
-        ));
+        if !safety::awaits_role(row, &found) {
+            found.extend(safety::check_start_script(
+                situation,
+                restart,
+                row,
+                has_switchover,
+            ));
+        }
 
         // An objection that can end by itself counts only if the earlier actions will not change
         // the state on which it is based.
@@ -465,6 +467,18 @@ pub fn plan_action(
     Some(plan.with_step_timeout(restart.rolling.step_timeout))
 }
 
+/// The reasons against replacing the pod of one member, whatever the state of a rollout is.
+pub(super) fn check_single_member(situation: &Situation<'_>, row: &Row) -> Vec<Objection> {
+    let restart = Restart {
+        rolling: select_pods(situation, RestartKind::Member, Some(&row.pod), None),
+        overrides: Overrides::default(),
+    };
+    let mut found = safety::check_member(situation, row, false);
+    found.extend(safety::check_start_script(situation, &restart, row, false));
+    found.extend(check_operator(situation, &restart));
+    found
+}
+
 /// The checks that do not depend on a member.
 fn database_objections(situation: &Situation<'_>, restart: &Restart) -> Vec<Objection> {
     let unread = situation
@@ -529,7 +543,8 @@ pub(super) fn replicas_of<'s>(
         .iter()
         .filter(|row| row.wanted && row.pod != primary.pod);
     others.filter(|row| {
-        primary.role == Known::Value(Role::Primary)
+        (primary.role == Known::Value(Role::Primary)
+            && !situation.topology.has_independent_servers())
             || (row.role == Known::Value(Role::Replica)
                 && situation
                     .shard_primary_of(&row.pod)

@@ -26,6 +26,16 @@ fn target<'r>(restart: &'r Restart, set: &Workload) -> Option<&'r String> {
     restart.rolling.revisions.get(&set.name())
 }
 
+/// Whether only the answer of a repaired replica has added a StatefulSet to the database. Its
+/// revisions do not concern this rollout.
+fn is_newly_linked(restart: &Restart, set: &Workload) -> bool {
+    target(restart, set).is_none()
+        && set
+            .database
+            .as_ref()
+            .is_some_and(|database| database.is_inferred)
+}
+
 /// Whether the template of a StatefulSet is still to be replaced.
 fn is_reverted(restart: &Restart, set: &Workload) -> bool {
     restart
@@ -56,7 +66,9 @@ pub(super) fn unheld<'a>(situation: &Situation<'a>, restart: &Restart) -> Vec<&'
             || is_reverted(restart, set)
             || rows_of(situation, set).any(is_outdated)
     };
-    let needs_hold = |set: &&Workload| set.update != UpdateStrategy::OnDelete && has_work(set);
+    let needs_hold = |set: &&Workload| {
+        set.update != UpdateStrategy::OnDelete && !is_newly_linked(restart, set) && has_work(set)
+    };
     situation.statefulsets().filter(needs_hold).collect()
 }
 
@@ -261,6 +273,7 @@ pub(super) fn objections(situation: &Situation<'_>, restart: &Restart) -> Vec<Ob
     situation
         .sets
         .iter()
+        .filter(|(set, _)| !is_newly_linked(restart, set))
         .filter_map(of_set)
         .chain(check_downgrade(situation, restart))
         .collect()
@@ -380,6 +393,9 @@ pub(super) fn check_still_held(situation: &Situation<'_>, restart: &Restart) -> 
 /// cannot read their data after an upgrade.
 fn check_downgrade(situation: &Situation<'_>, restart: &Restart) -> Option<Objection> {
     let revert = restart.rolling.revert.as_ref()?;
+    if super::safety::is_only_member_down(situation, restart) {
+        return None;
+    }
     let set = situation
         .statefulsets()
         .find(|set| set.name() == revert.set)?;

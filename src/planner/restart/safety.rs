@@ -9,6 +9,7 @@ use crate::model::{
 use crate::phrase::{kubectl, text};
 use crate::plan::{ObjectRef, PlannedState, RestartKind};
 use crate::planner::Situation;
+use crate::planner::crash_loop::is_server_down;
 use crate::planner::promote::{
     check_template_of_primary, declare_hint, has_template_of_replicas, role_may_change,
     start_script,
@@ -97,8 +98,12 @@ pub(super) fn check_members(
     // A comparison of two members does not show which one is wrong.
     let mut causes = situation.database.causes();
     if situation.topology.has_manual_roles()
-        && let Some(split) =
-            causes.find(|cause| matches!(cause.code, Code::TwoPrimaries | Code::SeparateCluster))
+        && let Some(split) = causes.find(|cause| {
+            matches!(
+                cause.code,
+                Code::TwoPrimaries | Code::SeparateCluster | Code::DataDirectoryShared
+            )
+        })
     {
         let hint = text!("{} shows what to do", status);
         return vec![
@@ -202,6 +207,16 @@ pub(in crate::planner) fn check_stop(
     found
 }
 
+/// Whether a ready member is refused until it reports its role. Advice on its start script would
+/// be based on a guess of that role.
+pub(super) fn awaits_role(row: &Row, objections: &[Objection]) -> bool {
+    row.state == PodState::Ready
+        && row.role.value().is_none()
+        && objections
+            .iter()
+            .any(|objection| objection.rule == Rule::RoleUnknown)
+}
+
 /// Refuses if a start script may give a member its first role again. Many make the first ordinal
 /// the primary at every start, and their text cannot be judged.
 pub(super) fn check_start_script(
@@ -236,7 +251,7 @@ pub(super) fn check_start_script(
     } else {
         is_first && is_beside_primary
     };
-    if !has_manual_roles || !has_other_role || set.keeps_role() {
+    if !has_manual_roles || !has_other_role || situation.is_alone() || set.keeps_role() {
         return None;
     }
 
@@ -248,16 +263,27 @@ pub(super) fn check_start_script(
 }
 
 /// Refuses a template that changes how the server starts, even if the cluster repairs members by
-/// itself: a member that has resynced outside of its PVC looks healthy.
-pub(super) fn check_new_template(restart: &Restart) -> Option<Objection> {
+/// itself: a member that has resynced outside of its PVC looks healthy. An only member has no role
+/// to lose, and keeps its PVC, so its plan has a note instead.
+pub(super) fn check_new_template(
+    situation: &Situation<'_>,
+    restart: &Restart,
+) -> Option<Objection> {
+    if !restart.rolling.changes_startup || situation.is_alone() {
+        return None;
+    }
     let reason = "the new template may change a command, a volume, a port or the data directory";
     let objection = Rule::RoleReset
         .permanent(reason)
         .requirement("each member must keep its data, role and clients");
-    if !restart.rolling.changes_startup {
-        return None;
-    }
     Some(objection.fix("check the differences above, then override, first with --canary"))
+}
+
+/// Whether the database has one member, and no ready pod of it is to be replaced. No template can
+/// then cause an outage or a second primary.
+pub(super) fn is_only_member_down(situation: &Situation<'_>, restart: &Restart) -> bool {
+    let pending = restart.pending(situation);
+    situation.is_alone() && pending.iter().all(|row| row.state != PodState::Ready)
 }
 
 /// The checks of a member that is neither ready nor responds. It may be the primary, or may have
@@ -276,6 +302,11 @@ fn check_unresponsive(situation: &Situation<'_>, row: &Row) -> Vec<Objection> {
             .permanent(finding.message())
             .requirement(finding.why.without_flags());
         found.push(objection.fix(text!("{} shows what to do first", status)));
+    }
+
+    // Its memory is lost already, and no other member follows it.
+    if situation.is_alone() && is_server_down(situation, &row.pod) {
+        return found;
     }
 
     let has_primary = situation.topology.primaries().next().is_some();

@@ -6,7 +6,7 @@ use super::directories;
 use super::objections::{self, check_data_kept, check_retention_policy, scale_down_objections};
 use crate::analyze::facts::{PodState, Row, RowClaim};
 use crate::engine::{Removal, RemovalRequest};
-use crate::model::{Known, NodeName, Objection, Overrides, PodName, Role, Rule};
+use crate::model::{Known, NodeName, Objection, Overrides, PodName, Role, Rule, Separation};
 use crate::phrase::{Text, bytes, count, kubectl, text};
 use crate::plan::{
     AppliedWhen, Check, ClaimIs, Effect, Goal, ObjectRef, Phase, Plan, PodIs, RunId, SafeTo,
@@ -103,7 +103,11 @@ pub fn scale_down(
         phases.extend(removal_phases(situation, request, row, removal, to));
     }
 
-    if needs_scale_up && request.to > 0 {
+    let is_shared = matches!(
+        situation.topology.separation,
+        Some(Separation::SharedDirectory(_))
+    );
+    if needs_scale_up && request.to > 0 && !is_shared {
         let command = kubectl(
             "stateful scale-up {} --by 1 -n {}",
             &[&set.meta.name, &set.meta.namespace],
@@ -128,11 +132,17 @@ pub fn scale_down(
         from: set.replicas,
         to: request.to,
     };
+    let is_running = |row: &Row| row.state == PodState::Ready || row.role.value().is_some();
     let summary = match (
         set.claim_templates.is_empty(),
         request.delete_pvcs,
         all_drained,
     ) {
+        _ if is_shared && situation.removed(request.to).any(is_running) => {
+            "the servers overwrite each other's files: writes are LOST unless you have a dump of \
+             each"
+        }
+        _ if is_shared && !request.delete_pvcs => "the shared PVC is kept",
         (true, ..) => "a removed member has no PVC of its own: its local data ends with its pod",
         (false, true, _) => "the PVCs of each removed member are DELETED",
         (false, false, true) => {
@@ -153,6 +163,10 @@ fn objections(situation: &Situation<'_>, request: &ScaleDown) -> Vec<Objection> 
     let mut found = scale_down_objections(situation, request.to);
     if request.delete_pvcs {
         for row in situation.removed(request.to) {
+            if situation.topology.has_independent_servers() {
+                let reason = format!("no other server has the data of {}", row.pod);
+                found.push(Rule::Diverged.permanent(reason).about(row.pod.clone()));
+            }
             for mut objection in directories::check_deletion(situation, &row.pod) {
                 if check_retention_policy(situation).is_none() {
                     objection = objection.fix("omit --delete-pvcs");
@@ -203,7 +217,10 @@ pub(in crate::planner) fn removal(
         remaining,
         throttle,
     };
-    let mut removal = situation.with_answers(|answers| situation.engine.removal(answers, &request));
+    let mut removal = match &situation.topology.separation {
+        Some(separation) => separate_removal(pod, separation),
+        None => situation.with_answers(|answers| situation.engine.removal(answers, &request)),
+    };
     removal.objections.extend(objections::check_free_space(
         situation, pod, &removal, replicas,
     ));
@@ -215,6 +232,25 @@ pub(in crate::planner) fn removal(
         removal.objections.push(objection.fix("omit --throttle"));
     }
     removal
+}
+
+/// A server that takes no part in replication only has to stop.
+fn separate_removal(pod: &PodName, separation: &Separation) -> Removal {
+    match separation {
+        Separation::Independent => Removal {
+            note: Some(format!(
+                "{pod} is an independent server: clients no longer find the data that they wrote \
+                 to it"
+            )),
+            ..Removal::default()
+        },
+        Separation::SharedDirectory(claim) => Removal {
+            stale_volume_reason: Some(format!(
+                "{pod} would be a second server on pvc/{claim} again"
+            )),
+            ..Removal::default()
+        },
+    }
 }
 
 /// The removal of one ordinal: the engine's preparation, the scale-down, the engine's cleanup, the

@@ -21,6 +21,17 @@ fn check_roles(situation: &Situation<'_>, replicas: u32) -> Vec<Objection> {
         situation,
         replicas,
     };
+    if situation.topology.separation.is_some() {
+        if replicas >= situation.workload.replicas {
+            return vec![Rule::NotReplicated.permanent("no server replicates from another")];
+        }
+        // A member that does not respond may be the real primary, beside replicas that have started
+        // empty.
+        if situation.topology.has_independent_servers() {
+            return members.check_roles_known();
+        }
+        return Vec::new();
+    }
 
     // A standby leader that receives nothing may be the real primary, with the settings of an
     // earlier replication.
@@ -466,8 +477,15 @@ pub(in crate::planner) fn check_data_kept(
     };
     let mut objections = Vec::from_iter(check_retention_policy(situation));
     objections.extend(terminating);
-    if stops_all && let Some(finding) = situation.database.findings.iter().find(is_ephemeral) {
-        let rule = "when all members stop, only the data on PVCs remains";
+    let is_only_copy = situation.topology.has_independent_servers();
+    if (stops_all || is_only_copy)
+        && let Some(finding) = situation.database.findings.iter().find(is_ephemeral)
+    {
+        let rule = if stops_all {
+            "when all members stop, only the data on PVCs remains"
+        } else {
+            Rule::Ephemeral.text()
+        };
         objections.push(
             Rule::Ephemeral
                 .permanent(finding.message())

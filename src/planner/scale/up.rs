@@ -93,7 +93,7 @@ pub fn scale_up(
             situation.with_answers(|answers| situation.engine.addition(answers, &member));
         let is_filled = !member.reuses_volume
             && !addition.is_cloned_by_template
-            && fill(situation, &member, &mut addition, &mut plan.notes);
+            && fill(situation, &member, &mut addition, &mut plan);
         let mut found = addition.objections.clone();
         found.extend(check_template_role(situation, is_filled));
         if request.delete_pvcs {
@@ -156,17 +156,22 @@ fn fill(
     situation: &Situation<'_>,
     member: &AdditionRequest<'_>,
     addition: &mut Addition,
-    notes: &mut Vec<Text>,
+    plan: &mut Plan,
 ) -> bool {
-    let (before, clone, after, note) = match helper::plan_fill(situation, &member.name) {
+    let (before, clone, after) = match helper::plan_fill(situation, &member.name) {
         Rebuild {
             objection: None,
             before,
             clone: clone @ Some(_),
             after,
             note,
+            caveat,
             ..
-        } => (before, clone, after, note),
+        } => {
+            plan.notes.extend(note.map(Text::from));
+            plan.caveats.extend(caveat);
+            (before, clone, after)
+        }
         // A replica that resyncs over the network is attached once it runs, by these steps or by
         // its failover manager.
         Rebuild {
@@ -182,7 +187,6 @@ fn fill(
             } else {
                 Vec::new()
             },
-            None,
         ),
         _ => return false,
     };
@@ -196,7 +200,6 @@ fn fill(
     addition
         .objections
         .retain(|objection| objection.rule != Rule::SelfJoin);
-    notes.extend(note.map(Text::from));
     addition.before.extend(before.into_iter().chain(steps));
     addition.after.extend(helper::once(
         [ready]

@@ -37,6 +37,31 @@ const EXEMPTIONS: &[Exemption] = &[
         because: "the roles leave out the permission to patch Endpoints",
     },
     Exemption {
+        tests: "adopt-new",
+        from: &[Condition::Roles, Condition::Restricted],
+        because: "it reads another namespace, and only root can change the owner of files",
+    },
+    Exemption {
+        tests: "clients-unsaved",
+        from: &[Condition::Roles, Condition::Restricted, Condition::Labels],
+        because: "the printed `kubectl run` attaches to a pod of root, which has no labels",
+    },
+    Exemption {
+        tests: "pg-owner",
+        from: &[Condition::Restricted],
+        because: "only root can change the owner of files",
+    },
+    Exemption {
+        tests: "pg-emptydir",
+        from: &[Condition::Roles],
+        because: "`kubectl rollout status` needs the permission to watch",
+    },
+    Exemption {
+        tests: "shared-pvc*",
+        from: &[Condition::Roles],
+        because: "the printed `kubectl delete pod` watches pods, which the program never does",
+    },
+    Exemption {
         tests: "down-pg",
         from: &[Condition::Roles],
         because: "it keeps journals in another namespace",

@@ -8,6 +8,7 @@ mod cluster;
 mod conditions;
 mod database;
 mod faulty_client;
+mod follower;
 mod holds;
 mod jobs;
 mod oracle;
@@ -15,6 +16,7 @@ mod proxy;
 mod read_set;
 mod report;
 mod roles;
+mod single;
 mod switchovers;
 mod volume_watch;
 
@@ -41,6 +43,7 @@ pub(crate) use oracle::{Dialect, Job, Oracle, Topic, with_archive};
 pub(crate) use proxy::{Fault, KubectlProxy, Proxy};
 pub(crate) use read_set::{with_plain_primary, with_read_set};
 pub(crate) use report::{codes, finding, row, rows, short, suggestion};
+pub(crate) use single::Single;
 pub(crate) use switchovers::in_turns;
 pub(crate) use volume_watch::VolumeWatch;
 
@@ -352,11 +355,10 @@ impl Namespace {
     /// Runs the program. kubectl would take more CPU time to start than the plugin takes to run;
     /// [`Running`] uses it.
     pub(crate) fn stateful(&self, arguments: &[&str]) -> CommandResult {
-        let timeout = self.probe_timeout.filter(|_| arguments[0] != "undo");
         let result = CommandResult::of(
             self.program("kubectl-stateful")
                 .args(arguments)
-                .args(timeout)
+                .args(self.probe_timeout)
                 .args(["-n", &self.name]),
             |_| (),
         );
@@ -365,6 +367,15 @@ impl Namespace {
             self.record(&result.combined());
         }
         result
+    }
+
+    /// Runs `debug` with arguments that may end with a command.
+    pub(crate) fn debug(&self, arguments: &[&str]) -> CommandResult {
+        let mut program = self.program("kubectl-stateful");
+        program
+            .args(["debug", "--yes", "-n", &self.name])
+            .args(arguments);
+        CommandResult::of(program.stdin(Stdio::null()), |_| ())
     }
 
     /// Returns the output of `exec`, which must succeed.

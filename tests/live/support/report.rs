@@ -45,7 +45,7 @@ pub(crate) fn row<'a>(report: &'a Value, pod: &str) -> &'a Value {
 }
 
 #[track_caller]
-fn findings(report: &Value) -> &[Value] {
+pub(super) fn findings(report: &Value) -> &[Value] {
     report["findings"]
         .as_array()
         .unwrap_or_else(|| panic!("no findings in {report}"))

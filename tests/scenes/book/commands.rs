@@ -144,9 +144,11 @@ fn every_complete_command_of_the_plugin_runs() {
         }
         let changes = scene.changes();
         let output = scene.shell(&line);
+        // These scenes have no volumes of other installations.
+        let lacks_source = line.contains("stateful adopt ") && output.stderr.contains("not found");
         // Success, refused or not confirmed, findings.
         assert!(
-            matches!(output.code, Some(0 | 4 | 8)),
+            lacks_source || matches!(output.code, Some(0 | 4 | 8)),
             "{written}: {output:?}"
         );
         assert_eq!(scene.changes(), changes, "{written}");

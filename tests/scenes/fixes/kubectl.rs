@@ -31,20 +31,29 @@ impl Change {
             .filter(|word| *word != "--overwrite")
             .collect();
         let action = match words.as_slice() {
-            ["annotate", "statefulset", names @ .., annotation] => {
+            [
+                "annotate",
+                kind @ ("statefulset" | "service"),
+                names @ ..,
+                annotation,
+            ] => {
                 let (key, value) = annotation.split_once('=')?;
                 let patch = json!({"metadata": {"annotations": {key: value}}});
                 let patches = names
                     .iter()
-                    .map(|name| (format!("statefulsets/{name}"), patch.clone()));
+                    .map(|name| (format!("{kind}s/{name}"), patch.clone()));
                 Action::Patch(patches.collect())
             }
-            ["set", "selector", "service", name, label] => {
-                let (key, value) = label.split_once('=')?;
+            ["set", "selector", "service", name, labels] => {
+                let mut selector = json!({});
+                for label in labels.split(',') {
+                    let (key, value) = label.split_once('=')?;
+                    selector[key] = json!(value);
+                }
                 let object = format!("services/{name}");
                 Action::Patch(vec![
                     (object.clone(), json!({"spec": {"selector": null}})),
-                    (object, json!({"spec": {"selector": {key: value}}})),
+                    (object, json!({"spec": {"selector": selector}})),
                 ])
             }
             ["patch", kind, name, "--type", "merge", "-p", patch]

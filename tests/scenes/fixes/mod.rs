@@ -16,12 +16,14 @@ use self::screen::{Fix, Obstacle, obstacles};
 use crate::running::Output;
 
 /// The subcommands that have a dry run.
-const CHANGES: [&str; 12] = [
+const CHANGES: [&str; 14] = [
     "promote",
     "restart",
+    "debug",
     "rollout",
     "migrate",
     "rebuild",
+    "adopt",
     "resize",
     "scale-down",
     "scale-up",

@@ -93,7 +93,12 @@ pub(crate) fn find_idle(
             )
             .evidence(state);
             let note = first_sync(context, context.ordinal_of(&member.pod), member);
-            findings.push(note.unwrap_or_else(|| finding.why("it is no copy of the current data")));
+            let why = if topology.serving().next().is_some() {
+                "it is no copy of the current data"
+            } else {
+                "it may have the only copy of the data: keep its volume"
+            };
+            findings.push(note.unwrap_or_else(|| finding.why(why)));
         }
     }
 }
@@ -156,7 +161,7 @@ pub(crate) fn find_unresponsive(
 }
 
 /// Reports the servers that could not be queried, once for each obstacle. They are not known to be
-/// broken, so this is only a note.
+/// broken, so this is only a note, unless the user of the pod does not exist.
 pub(crate) fn find_unqueried(
     database: &DatabaseContext<'_>,
     recognised: &Recognised,
@@ -205,8 +210,19 @@ pub(crate) fn find_unqueried(
             ),
         };
         let subject = Subject::Unread(database.first().workload.database_name().to_owned());
-        let finding = Finding::sentence(Severity::Note, code, subject, what)
+        let mut finding = Finding::sentence(Severity::Note, code, subject, what)
             .evidence(format!("{unknown} unknown"));
+        if let Some(variable) = obstacle.missing_user_variable() {
+            finding.severity = Severity::Critical;
+            let consequence = "the default user does not exist in the data: its clients cannot log \
+                               in, and changes are refused";
+            let cure = format!(
+                "set {variable} in the pod template to the superuser that created the data, and \
+                 put its password into the Secret"
+            );
+            findings.push(finding.why(consequence).option(cure, None));
+            continue;
+        }
         findings.push(finding.why(format!(
             "{why}; unknown counts as unsafe, so changes are refused"
         )));

@@ -1,5 +1,6 @@
 //! Findings about the PVCs of ordinals.
 
+use super::older_data;
 use crate::analyze::facts::context::{ClaimContext, OrdinalContext, SetContext};
 use crate::analyze::facts::owners;
 use crate::analyze::facts::state::STARTUP_GRACE_SECONDS;
@@ -58,10 +59,17 @@ fn check_claim(
         });
         let is_half_exchanged =
             holder.is_some_and(|holder| holder.is_exchanged && holder.meta.uid != claim.meta.uid);
-        findings.extend(
-            (!ordinal.has_fenced_volumes() && !is_half_exchanged)
-                .then(|| lost_finding(ordinal, pvc, claim)),
-        );
+        if !ordinal.has_fenced_volumes() && !is_half_exchanged {
+            let lost = lost_finding(ordinal, pvc, claim);
+            findings.push(older_data::with_lost_volume(context, ordinal, pvc, lost));
+        }
+    } else if let Some(volume) = older_data::awaited_volume(context, pvc) {
+        findings.push(older_data::report_awaited(
+            context,
+            &ordinal.name,
+            pvc,
+            volume,
+        ));
     } else if claim.phase == "Pending" {
         findings.extend(check_pending(context, pvc, claim));
     } else {
@@ -84,6 +92,29 @@ fn report_missing(
         &pvc.name,
         "does not exist",
     );
+    // After a volumeClaimTemplate was renamed, a pod keeps its PVC until it is replaced.
+    let suffix = format!("-{}", ordinal.name);
+    let former = ordinal.claims.iter().find(|other| {
+        other.template.is_none() && other.claim.is_some() && other.name.0.ends_with(&suffix)
+    });
+    if let Some(former) = former
+        && pvc.template.is_some()
+    {
+        findings.push(
+            finding
+                .evidence(format!("{} still uses pvc/{}", ordinal.name, former.name))
+                .why("its next pod starts empty, on a new PVC")
+                .option("give the volumeClaimTemplate its former name again", None)
+                .option(
+                    format!(
+                        "or stop the clients, replace the pod, and `adopt` pvc/{}",
+                        former.name
+                    ),
+                    None,
+                ),
+        );
+        return;
+    }
     findings.push(match (ordinal.pod, pvc.template) {
         (Some(_), None) => finding.why("the pod references it and cannot start without it"),
         (Some(_), Some(_)) | (None, _) => finding.why(

@@ -3,7 +3,10 @@
 pub(crate) mod attachments;
 pub(crate) mod claims;
 pub(crate) mod locations;
+pub(crate) mod older_data;
 pub(crate) mod orphans;
 pub(crate) mod policies;
+pub(crate) mod reload;
+pub(crate) mod saved;
 pub(crate) mod usage;
 pub(crate) mod volumes;

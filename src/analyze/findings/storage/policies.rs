@@ -2,15 +2,7 @@
 
 use crate::analyze::facts::context::{DatabaseContext, SetContext};
 use crate::analyze::facts::ephemeral::{EphemeralData, ephemeral_data};
-use crate::model::{Change, ClaimPolicy, Code, Finding, Member, Recognised, Severity, Topology};
-use crate::phrase;
-
-/// A first start may fail for a while. A volume that is older than its data by more than this has
-/// probably had other data.
-const EARLIER_SECONDS: i64 = 3600;
-
-/// After this time, new data is probably known to its users.
-const NOTICED_SECONDS: i64 = 24 * 3600;
+use crate::model::{Change, ClaimPolicy, Code, Finding, Recognised, Severity, Topology};
 
 pub(crate) fn find(context: &SetContext<'_>, findings: &mut Vec<Finding>) {
     let workload = context.workload;
@@ -61,11 +53,7 @@ pub(crate) fn find_data_without_claim(
         beside_claim,
     }) = ephemeral_data(context, recognised, topology)
     else {
-        return findings.extend(
-            topology
-                .primaries()
-                .filter_map(|primary| check_age_of_data(context, primary)),
-        );
+        return;
     };
     // Arbiters and coordinating nodes have no PVCs, and run beside a StatefulSet that has some.
     let severity = if !is_certain
@@ -122,41 +110,4 @@ pub(crate) fn find_data_without_claim(
         ),
         None => finding,
     });
-}
-
-/// Reports a primary that has initialised its data in its present pod, on a much older PVC.
-fn check_age_of_data(context: &SetContext<'_>, primary: &Member) -> Option<Finding> {
-    let ordinal = context.ordinal_of(&primary.pod)?;
-    let (claim, age) = (ordinal.first_claim()?, |time| {
-        context.index.seconds_since(time)
-    });
-    let (data, pod, volume) = (
-        age(primary.initialised)?,
-        age(ordinal.pod?.meta.created)?,
-        age(claim.meta.created)?,
-    );
-    ((0..=pod).contains(&data) && volume - pod > EARLIER_SECONDS).then(|| {
-        let severity = if data < NOTICED_SECONDS {
-            Severity::Warning
-        } else {
-            Severity::Note
-        };
-        let ages = format!(
-            "its data is {} old, pvc/{} {}",
-            phrase::duration(data),
-            claim.meta.name,
-            phrase::duration(volume)
-        );
-        Finding::new(
-            severity,
-            Code::DataReplaced,
-            &primary.pod,
-            "has started empty on an older volume",
-        )
-        .evidence(ages)
-        .why(
-            "unless it was upgraded or reset on purpose, the data directory has changed, or is not \
-             on the volume",
-        )
-    })
 }

@@ -1,7 +1,7 @@
 //! Volumes that are nearly full, in bytes or inodes.
 
 use crate::analyze::facts::context::{ClaimContext, OrdinalContext, SetContext};
-use crate::model::{Code, Finding, Severity, Variant, VolumeUsage};
+use crate::model::{Code, FileKind, Finding, Severity, Variant, VolumeUsage};
 use crate::phrase;
 
 /// Percentage from which a volume is reported.
@@ -18,9 +18,34 @@ pub(crate) fn find(context: &SetContext<'_>, findings: &mut Vec<Finding>) {
     for ordinal in &context.ordinals {
         for pvc in &ordinal.claims {
             let Some(usage) = pvc.usage else { continue };
-            findings.extend(check_usage(ordinal, pvc, usage));
+            if let Some(finding) = check_usage(ordinal, pvc, usage) {
+                findings.push(with_contents(finding, usage));
+            }
         }
     }
+}
+
+/// Whether so many bytes are used that the volume is reported.
+pub(crate) fn is_nearly_full(usage: &VolumeUsage) -> bool {
+    percent(usage.used_bytes, usage.usable_bytes()) >= Some(FULL_PERCENT)
+}
+
+/// Adds what fills the volume, unless it shares the disk of its node.
+fn with_contents(finding: Finding, usage: &VolumeUsage) -> Finding {
+    let (Some(largest), None) = (usage.largest, finding.variant) else {
+        return finding;
+    };
+    let variant = match largest.kind {
+        FileKind::BinaryLogs => Some(Variant::BinaryLogs),
+        FileKind::RelayLogs => Some(Variant::RelayLogs),
+        FileKind::Wal => Some(Variant::Wal),
+        FileKind::AppendOnly => Some(Variant::AppendOnly),
+        FileKind::Other => None,
+    };
+    let size = phrase::bytes(largest.bytes);
+    finding
+        .variant(variant)
+        .evidence(format!("{size} are {}", largest.kind.noun()))
 }
 
 fn check_usage(

@@ -2,13 +2,14 @@
 
 use itertools::Itertools;
 
+use super::older_data;
 use crate::analyze::facts::context::{ClaimContext, DatabaseContext, SetContext};
 use crate::analyze::facts::reach::{self, NodeAccess, Reach};
 use crate::analyze::findings::workload::nodes;
 use crate::analyze::names;
 use crate::model::{
     Change, Claim, Code, Command, Finding, Node, PodName, RETAINED_LABEL, Request, Resource,
-    RetainedData, Severity, Subject, Verb, Volume, retained_for,
+    RetainedData, Severity, Subject, Verb, Volume, VolumeSource, retained_for,
 };
 use crate::phrase;
 
@@ -20,6 +21,10 @@ pub(crate) fn find(context: &SetContext<'_>, findings: &mut Vec<Finding>) {
         return;
     }
     for pvc in context.ordinals.iter().flat_map(|ordinal| &ordinal.claims) {
+        // The finding about the PVC names this PV.
+        if older_data::awaited_volume(context, pvc).is_some() {
+            continue;
+        }
         report_released(context, pvc, findings);
         let Some(claim) = pvc
             .claim
@@ -67,13 +72,27 @@ fn report_retained(context: &SetContext<'_>, findings: &mut Vec<Finding>) {
         } else {
             "it occupies storage and is no longer used"
         };
-        findings.push(
-            Finding::new(Severity::Note, Code::VolumeRetained, *volume, predicate)
-                .evidence(evidence)
-                .qualifier(claim.name.as_str())
-                .why(why)
-                .next(context.plugin(Request::Cleanup(context.workload.name()))),
-        );
+        let mut finding = Finding::new(Severity::Note, Code::VolumeRetained, *volume, predicate)
+            .evidence(evidence)
+            .qualifier(claim.name.as_str())
+            .why(why);
+
+        // The undo has created the current PVC.
+        if data == RetainedData::Adopted
+            && let Some(current) = context
+                .index
+                .claim(context.namespace(), claim.name.as_str())
+            && let Some(undone) = current.meta.created
+            && !older_data::is_accepted(context, undone)
+        {
+            finding.severity = Severity::Warning;
+            finding =
+                finding.why("the database runs without this data, which may be the only copy");
+            let adoption = older_data::adopt(context, &pod, VolumeSource::Volume(volume.name()));
+            findings.push(older_data::with_choices(context, finding, adoption, undone));
+        } else {
+            findings.push(finding.next(context.plugin(Request::Cleanup(context.workload.name()))));
+        }
     }
 }
 
@@ -212,6 +231,10 @@ fn report_released(context: &SetContext<'_>, pvc: &ClaimContext<'_>, findings: &
         {
             continue;
         }
+        // A run parks a PV at a keeper on its way to a member, and has its own finding.
+        if volume.keeper.is_some() && has_unfinished_run(context) {
+            continue;
+        }
         let size = size_clause(volume);
         let state = if volume.keeper.is_some() {
             "unused"
@@ -220,22 +243,42 @@ fn report_released(context: &SetContext<'_>, pvc: &ClaimContext<'_>, findings: &
         };
         let predicate = format!("is {state}{size}");
         let evidence = "it has the data of an earlier PVC of that name";
-        let is_bound = pvc.claim.is_some_and(|claim| claim.phase == "Bound");
+        let bound = pvc.claim.filter(|claim| claim.phase == "Bound");
+        let replaced = bound.and_then(|claim| claim.meta.created);
+        let is_accepted = replaced.is_some_and(|time| older_data::is_accepted(context, time));
         // A member that starts empty resyncs from the others; a single member cannot.
-        let (severity, why) = match (is_bound, context.workload.replicas) {
-            (true, 2..) => (Severity::Note, "it is kept until it is deleted manually"),
-            (true, _) => (
+        let (severity, why) = if bound.is_none() {
+            (Severity::Warning, "it may have the data of this ordinal")
+        } else if context.workload.replicas > 1 || is_accepted {
+            (Severity::Note, "it is kept until it is deleted manually")
+        } else {
+            (
                 Severity::Warning,
                 "there is no other member: missing data may be there",
-            ),
-            (false, _) => (Severity::Warning, "it may have the data of this ordinal"),
+            )
         };
-        findings.push(
-            volume_finding(severity, Code::VolumeReleased, pvc, volume, predicate)
-                .evidence(evidence)
-                .why(why),
-        );
+        let mut finding = volume_finding(severity, Code::VolumeReleased, pvc, volume, predicate)
+            .evidence(evidence)
+            .why(why);
+        // A fenced volume has the data of a former primary.
+        if let Some(replaced) = replaced
+            && severity == Severity::Warning
+            && !volume.is_fenced()
+        {
+            let pod = context.workload.pod_name(context.workload.first_ordinal);
+            let adoption = older_data::adopt(context, &pod, VolumeSource::Volume(volume.name()));
+            finding = older_data::with_choices(context, finding, adoption, replaced);
+        }
+        findings.push(finding);
     }
+}
+
+fn has_unfinished_run(context: &SetContext<'_>) -> bool {
+    let sets = context.index.snapshot().database_of(context.workload);
+    let runs = context.index.runs().unwrap_or_default();
+    runs.iter().any(|run| {
+        run.state.blocks_changes() && sets.iter().any(|set| set.meta.uid == run.workload)
+    })
 }
 
 fn check_node_access(

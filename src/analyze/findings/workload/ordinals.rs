@@ -2,8 +2,11 @@
 
 use crate::analyze::facts::PodState;
 use crate::analyze::facts::context::{OrdinalContext, SetContext};
-use crate::model::{Change, Code, Event, Finding, Pod, PodManagement, Remedy, Severity, Verb};
-use crate::phrase::{self, Quote};
+use crate::model::{
+    Call, Change, Code, Command, Event, Finding, HOLD_FINALIZER, Pod, PodManagement, PodName,
+    Remedy, SavedCopy, Severity, Verb, helper_pod_name,
+};
+use crate::phrase::{self, Quote, kubectl};
 
 /// Reports ordinals without a pod, and pods of another owner that have an ordinal's name.
 pub(crate) fn find(context: &SetContext<'_>, findings: &mut Vec<Finding>) {
@@ -29,11 +32,53 @@ pub(crate) fn find(context: &SetContext<'_>, findings: &mut Vec<Finding>) {
     }
 }
 
+/// No journal tells why the member was held, so the user decides whether it may start.
+fn stale_hold_finding(context: &SetContext<'_>, member: &PodName) -> Finding {
+    let set = context.workload;
+    let why = match SavedCopy::half_restored(context.index.snapshot(), set, member) {
+        Some(copy) => format!(
+            "it would start on HALF RESTORED files; keep pvc/{}, which has the complete copy",
+            copy.claim.meta.name
+        ),
+        None => "it gets no new pod until it is released, and then starts on its files as they are"
+            .to_owned(),
+    };
+    let action = if set.replicas == 1 && set.database.is_none() {
+        "end its helper pod, and release it"
+    } else {
+        "unless it would start as a second primary, end its helper pod, and release it"
+    };
+
+    // The helper pod may still write to the volumes, and kubectl waits until it is gone.
+    let delete = kubectl(
+        "delete pod {} --ignore-not-found -n {}",
+        &[&helper_pod_name(member), &set.meta.namespace],
+    );
+    let release = context.change(Change::UnfencePod {
+        pod: member.clone(),
+        finalizer: HOLD_FINALIZER,
+    });
+    let both: Command = [Command::from(Call::Line(delete)), release]
+        .into_iter()
+        .collect();
+    Finding::new(
+        Severity::Critical,
+        Code::PodNotOwned,
+        member,
+        "is held by a run of a deleted StatefulSet",
+    )
+    .why(why)
+    .option(action, both)
+}
+
 fn not_owned_finding(
     context: &SetContext<'_>,
     ordinal: &OrdinalContext<'_>,
     foreign: &Pod,
 ) -> Finding {
+    if foreign.has_stale_hold(context.workload) {
+        return stale_hold_finding(context, &ordinal.name);
+    }
     let name = ordinal.name.as_str();
     let finding = |severity, predicate: &str| {
         Finding::new(severity, Code::PodNotOwned, &ordinal.name, predicate)

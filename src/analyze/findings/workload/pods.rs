@@ -4,6 +4,7 @@ use super::{nodes, scheduling};
 use crate::analyze::facts::PodState;
 use crate::analyze::facts::context::{OrdinalContext, SetContext};
 use crate::analyze::facts::state::{self, STARTUP_GRACE_SECONDS};
+use crate::analyze::findings::crash::crashing_container;
 use crate::analyze::findings::evidence;
 use crate::analyze::findings::log::Log;
 use crate::model::{Code, ContainerState, Finding, Phase, Pod, Resource, Severity, Variant, Verb};
@@ -188,7 +189,7 @@ fn check_restart_loop<'a>(
     ordinal: &OrdinalContext<'_>,
     pod: &'a Pod,
 ) -> Option<Finding> {
-    let container = state::crash_looping_container(pod, context.index.now())?;
+    let container = crashing_container(context.index, pod)?;
     let end = state::last_end(container);
     // Each switchover adds a clean shutdown to the count. So does a liveness probe, but that leaves
     // an event.
@@ -210,9 +211,13 @@ fn check_restart_loop<'a>(
     } else {
         format!("{} times", container.restarts)
     };
-    let error = crash_reason(context, engine, pod, container)
-        .map(|error| format!("; {error}"))
-        .unwrap_or_default();
+    let reason = crash_reason(context, engine, pod, container);
+    if reason.as_deref().is_some_and(is_about_disk_space)
+        && has_space_again(context, ordinal, container)
+    {
+        return None;
+    }
+    let error = reason.map(|error| format!("; {error}")).unwrap_or_default();
     let predicate = "is restarting repeatedly";
     let evidence = format!(
         "container {} restarted {times}{ending}{ago}{error}",
@@ -237,6 +242,27 @@ fn check_restart_loop<'a>(
         predicate,
     );
     Some(finding.variant(variant).evidence(evidence).next(logs))
+}
+
+fn is_about_disk_space(reason: &str) -> bool {
+    let reason = reason.to_ascii_lowercase();
+    reason.contains("no space left") && !reason.contains("shared memory")
+}
+
+/// Whether a container works again, and all its volumes were measured to have space.
+fn has_space_again(
+    context: &SetContext<'_>,
+    ordinal: &OrdinalContext<'_>,
+    container: &ContainerState,
+) -> bool {
+    // A full volume that has grown by half has a third free.
+    let has_space = ordinal.claims.iter().all(|pvc| {
+        pvc.usage
+            .is_some_and(|usage| usage.used_bytes < usage.capacity_bytes / 4 * 3)
+    });
+    has_space
+        && !ordinal.claims.is_empty()
+        && state::ready_seconds(container, context.index.now()) > state::RECOVERY_SECONDS
 }
 
 /// The event or the log line that explains the last termination. The log of a container that was

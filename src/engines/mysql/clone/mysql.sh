@@ -2,6 +2,8 @@
 # $plugin is "temporary" if the primary has the clone plugin only for this copy.
 plugin=$4
 server=mysqld
+# The redo log of the empty server is written in full, and then replaced.
+small_log=--loose-innodb-redo-log-capacity=16M
 
 require_innodb() {
   others=$(tables_with_engine "NOT IN ('InnoDB', 'MEMORY', 'BLACKHOLE', 'FEDERATED')")
@@ -23,11 +25,11 @@ watch_sessions() {
 }
 # Replaces the files of an empty server.
 receive_files() {
-  attempt mysqld --defaults-file="$options" --initialize-insecure --skip-log-bin --innodb-flush-method=nosync --skip-innodb-doublewrite
+  attempt mysqld --defaults-file="$options" --initialize-insecure --skip-log-bin --innodb-flush-method=nosync --skip-innodb-doublewrite "$small_log"
   # The recipient must have all plugins of the donor.
   libraries=$(ask_primary "SELECT GROUP_CONCAT(DISTINCT PLUGIN_LIBRARY SEPARATOR ';') FROM information_schema.plugins WHERE PLUGIN_STATUS = 'ACTIVE'")
   printf '%s\n' "plugin-load=\"$libraries\"" loose-mysql-native-password=ON loose-federated=ON "loose-mysqlx-socket=$socket.x" secure-file-priv=NULL >>"$options"
-  start_server
+  start_server "$small_log"
 
   login=$(as_literal "${user:-root}")
   secret=$(as_literal "$password")

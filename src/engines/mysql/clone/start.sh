@@ -12,7 +12,8 @@ options=$work/options.cnf
 socket=/dev/shm/clone.sock
 
 query() { "$client" "$@" --batch --skip-column-names --raw --binary-mode --default-character-set=utf8mb4 --max-allowed-packet=1G; }
-ask_primary() { query --connect-timeout=5 -h "$primary_host" -P "$primary_port" -u "${user:-root}" -e "$1"; }
+tls=
+ask_primary() { query ${tls:+"$tls"} --connect-timeout=5 -h "$primary_host" -P "$primary_port" -u "${user:-root}" -e "$1"; }
 # The statements are on the standard input, because they may contain a password.
 ask_copy() { printf '%s\n' "$1" | query --no-defaults -S "$socket" -u "${user:-root}"; }
 
@@ -21,7 +22,12 @@ wait_for_primary() {
   tries=10
   until output=$(ask_primary 'SELECT 1' 2>&1); do
     tries=$((tries - 1))
-    if [ "$tries" = 0 ]; then failed "$output"; fi
+    case $tries:$output in
+      0:*'ERROR 1045 '* | 0:*'ERROR 1130 '*) failed "$output; let ${user:-root} log in from other pods, and resume" ;;
+      0:*) failed "$output" ;;
+    esac
+    # Before 10.10, this client uses TLS only on request.
+    case $version:$output in 10.*MariaDB*'ERROR 1045 '* | 10.*MariaDB*'ERROR 3159 '*) tls=--ssl ;; esac
     sleep 1
   done
 }

@@ -30,6 +30,7 @@ pub(super) const CONFIGURATOR: Configurator = Configurator {
     memory: Some(MemoryKeeper {
         save: operations::SAVE_CONFIGURATION,
         restore: operations::RESTORE_CONFIGURATION,
+        required_replicas: None,
     }),
 };
 

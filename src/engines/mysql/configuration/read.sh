@@ -1,4 +1,4 @@
-# Prints the variables, accounts, plugins and MEMORY tables of the server, in the format of `Configurator::script`.
+# Prints the variables, accounts, plugins, foreign servers and MEMORY tables of the server, in the format of `Configurator::script`.
 ask() { printf '%s\n' "$plain_session SET SESSION $limits; $1" | run_client --skip-column-names --default-character-set=utf8mb4; }
 
 # No table shows whether a variable is read-only (error 1238) or only global (1229), but an attempt in this session does.
@@ -17,16 +17,30 @@ is_read_only="name IN (''$(names_with_error 1238))"
 # An untracked value may be that of an earlier template, so it is only named if it differs.
 is_doubtful="(state = 'untracked' AND name NOT IN (''$(names_with_error 1229)))"
 
+# Variables of a member or a role are not compared, but a restart loses their SET GLOBAL. Positions, actions and the variables
+# that only the steps of a plan set are left out.
+of_member='server_id|auto_increment_.*|.*(log|query)_file|gtid_(domain_id|ignore_duplicates|pos_auto_engines)'
+of_member="$of_member|(init_)?(slave|replica)(_.*)?|replicate_.*|relay_log_(recovery|space_limit)|wsrep_.*|group_replication_.*"
+actions='wsrep_(provider_options|on|desync|start_position)|group_replication_(bootstrap_group|force_members)'
+is_local="(state = 'memory' AND name REGEXP '^($of_member)\$' AND name NOT REGEXP '^($actions)\$')"
+is_of_role="(name LIKE 'rpl_semi_sync_%_enabled' AND running = 'ON')"
+
 # The value is that of the running server together with the persisted one, so that a value in memory is no match for a lasting one.
-settings="SELECT 'variable', name,
+settings="SELECT CASE WHEN $is_compared THEN 'variable' WHEN $is_of_role THEN 'role' ELSE 'local' END, name,
     CASE WHEN state = 'pending' OR $is_doubtful THEN 'volume' WHEN state = 'untracked' THEN 'memory'
       WHEN state = 'reset' THEN 'template' ELSE state END,
-    CASE WHEN $is_doubtful OR name REGEXP '^($only_named)\$' OR CHAR_LENGTH(persisted) >= 1024 THEN 'never'
+    CASE WHEN NOT $is_compared OR $is_doubtful OR name REGEXP '^($only_named)\$' OR CHAR_LENGTH(persisted) >= 1024 THEN 'never'
       WHEN state = 'pending' OR $is_read_only THEN 'at-restart' ELSE 'now' END,
     IF(state IN ('pending', 'reset'), 'pending', 'active'),
     LEFT(SHA2(CONCAT_WS(' ', HEX(IF(state = 'pending', persisted, running)), HEX(IF(state = 'volume', running, persisted))), 256), 12)
-  FROM $variables;"
-case $version in *MariaDB*) ;; *)
+  FROM $every_variable WHERE $is_compared OR $is_of_role OR $is_local;"
+case $version in
+*MariaDB*)
+  # The server records one origin for the sizes of all key caches.
+  settings="$settings SELECT DISTINCT 'local', CONCAT('key_cache_', KEY_CACHE_NAME), 'memory', 'never', 'active', ''
+    FROM information_schema.key_caches WHERE KEY_CACHE_NAME <> 'default'
+      AND EXISTS (SELECT 1 FROM $every_variable WHERE name = 'key_buffer_size' AND state = 'memory');" ;;
+*)
   settings="$settings SELECT 'setting', 'any_untracked_SET_GLOBAL', IF($has_all_digests, 'default', 'memory'), 'never', 'active', '';" ;;
 esac
 
@@ -38,6 +52,10 @@ case $version in *MariaDB* | 5.*) ;; *)
   plugins="$plugins SELECT 'plugin', SUBSTRING_INDEX(component_urn, '/', -1), 'volume', 'never', 'active', '' FROM mysql.component;" ;;
 esac
 
+# CREATE SERVER is not written to the binary log.
+servers="SELECT 'server', Server_name, 'volume', 'never', 'active',
+  CRC32(CONCAT_WS(_binary ',', Host, Db, Username, Password, Port, Socket, Wrapper, Owner)) FROM mysql.servers;"
+
 # Without a data dictionary, the server opens a file to find the engine of each table. Their names alone are cheap.
 case $version in *MariaDB* | 5.*) max_tables=2000 ;; *) max_tables=20000 ;; esac
 of_users="information_schema.TABLES WHERE TABLE_SCHEMA NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema')"
@@ -45,4 +63,4 @@ tables="SELECT COUNT(*) <= $max_tables INTO @are_few FROM (SELECT TABLE_NAME FRO
   SELECT 'table', CONCAT(TABLE_SCHEMA, '.', TABLE_NAME), 'memory', 'never', 'active', '' FROM $of_users AND @are_few AND ENGINE = 'MEMORY';
   SELECT 'table', 'any_MEMORY_table', 'memory', 'never', 'active', '' FROM DUAL WHERE NOT @are_few;"
 
-ask "$settings $accounts $plugins $tables"
+ask "$settings $accounts $plugins $servers $tables"

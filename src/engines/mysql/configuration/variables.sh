@@ -67,6 +67,7 @@ case $version in
     'LEFT JOIN (SELECT * FROM performance_schema.variables_info LIMIT 10000) AS i USING (VARIABLE_NAME)
       LEFT JOIN (SELECT * FROM performance_schema.persisted_variables LIMIT 10000) AS p USING (VARIABLE_NAME)' memory) ;;
 esac
-variables="(SELECT * FROM ($variables) AS every_variable WHERE $is_compared) AS compared"
+every_variable="($variables) AS every_variable"
+variables="(SELECT * FROM $every_variable WHERE $is_compared) AS compared"
 # These defaults of a server would change the meaning or the result of a query.
 plain_session="SET SESSION sql_mode = '', sql_select_limit = 1000000, sql_big_selects = ON, lock_wait_timeout = 1;"

@@ -68,9 +68,9 @@ pub(super) fn not_most_advanced(name: &str, server: &Server, reason: String) -> 
     ))
 }
 
-/// Removes the checks from a step that attaches a delayed replica. Its script warns instead.
-pub(super) fn awaited_unless_delayed(mut step: Step, replica: &Server) -> Step {
-    if replica.is_delayed() {
+/// Removes the checks from a step that attaches a replica which cannot catch up.
+pub(super) fn awaited_if_current(mut step: Step, replica: &Server) -> Step {
+    if replica.is_delayed() || replica.has_failed_applier() {
         step.ensures.clear();
     }
     step

@@ -5,9 +5,11 @@
 use super::Switchover;
 use super::steps::COMMAND_TIMEOUT;
 use crate::engine::{MemberServer, Promotion};
+use crate::engines::mysql::enabling::Enabling;
 use crate::engines::mysql::operations;
 use crate::engines::mysql::server::{Event, Server};
-use crate::phrase::{Text, few, text};
+use crate::model::Namespace;
+use crate::phrase::{Text, few, stateful_exec, text};
 use crate::plan::{AppliedWhen, Operation, Step, Undo};
 
 /// Disables the events before the fence, and enables them on the new primary after the pause.
@@ -45,24 +47,46 @@ pub(super) fn carry<Details>(switchover: &Switchover<'_>, promotion: &mut Promot
         .push(Step::idempotent(effect, undo, COMMAND_TIMEOUT));
 }
 
-/// Names the events that will not run on `primary` with the data of `server`. Enabling all of them
-/// would also start those that somebody has disabled.
-pub(super) fn disabled_note(primary: &MemberServer, server: &Server) -> Option<Text> {
-    let disabled = server.events.iter().filter(|event| !event.is_enabled);
-    let names: Vec<&String> = disabled.map(|event| &event.name).collect();
-    if names.is_empty() {
-        return None;
+/// Names the events that will not run on `primary` with the data of `server`, and how to enable
+/// them. Only the user knows whether somebody had disabled one.
+pub(super) fn disabled_notes(
+    namespace: &Namespace,
+    primary: &MemberServer,
+    server: &Server,
+) -> Vec<Text> {
+    let pod = &primary.pod.name;
+    let mut enablings = Vec::new();
+    let mut others = Vec::new();
+    for event in server.events.iter().filter(|event| !event.is_enabled) {
+        match &event.enabling {
+            Some(enabling) => enablings.push(enabling),
+            None => others.push(&event.name),
+        }
     }
-    let scheduler = if server.is_on("event_scheduler") {
-        ""
-    } else {
-        " and event_scheduler"
-    };
-    Some(text!(
-        "scheduled events do NOT run on {} until you enable them{scheduler}: {}",
-        primary.pod.name,
-        few(&names)
-    ))
+
+    let mut notes = Vec::new();
+    if !enablings.is_empty() {
+        let mut statements = Enabling::statements(enablings);
+        // A scheduler that runs now may be off after the restart in an exchange of volumes.
+        if matches!(server.variable("event_scheduler"), Some("ON" | "OFF")) {
+            statements.push("SET GLOBAL event_scheduler=ON");
+        }
+        let program = format!("mysql -e '{}'", statements.join("; "));
+        let enable = stateful_exec(pod, namespace, &program);
+        notes.push(text!(
+            "scheduled events do NOT run on {pod}; leave out any that were disabled on purpose, \
+             and run {}",
+            enable
+        ));
+    }
+    if !others.is_empty() {
+        notes.push(text!(
+            "scheduled events do NOT run on {pod} without event_scheduler and `ALTER DEFINER = ... \
+             EVENT ... ENABLE`: {}",
+            few(&others)
+        ));
+    }
+    notes
 }
 
 fn suspend(member: &MemberServer, primary: &Server) -> Step {

@@ -9,7 +9,7 @@
 //! after    the parked replicas get the new position; those with GTIDs follow by themselves
 //! ```
 
-use super::delayed::{awaited_unless_delayed, not_most_advanced};
+use super::delayed::{awaited_if_current, not_most_advanced};
 use super::steps::{self, COMMAND_TIMEOUT, REPLICATION_TIMEOUT};
 use super::{Failover, PromotionCheck, Switchover, eligibility, semi_sync_settings};
 use crate::engine::condition::Condition;
@@ -107,7 +107,7 @@ pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion<ExchangeDetai
         after: switchover
             .siblings
             .iter()
-            .map(|(member, server)| awaited_unless_delayed(follow(request, member), server))
+            .map(|(member, server)| awaited_if_current(follow(request, member), server))
             .collect(),
         ..Promotion::default()
     })
@@ -226,6 +226,10 @@ pub(super) fn failover(failover: &Failover<'_>) -> Promotion<FailoverByExchangeD
 
     Promotion::unless_refused(objections, || {
         let plain = failover.promotion();
+        let semi_sync = semi_sync_settings::failover_by_exchange_note(
+            failover.failed_primary.pod.as_str(),
+            candidate,
+        );
         let unchanged = |(member, server): &Responding<'_, Server>| {
             if by_gtid {
                 Vec::new()
@@ -235,7 +239,7 @@ pub(super) fn failover(failover: &Failover<'_>) -> Promotion<FailoverByExchangeD
         };
         Promotion {
             summary: plain.summary,
-            notes: behind.iter().map(rebuild).collect(),
+            notes: behind.iter().map(rebuild).chain(semi_sync).collect(),
             before: vec![steps::save_credentials(to, to, "its next volumes")],
             fence: parked
                 .map(|sibling| Step {
@@ -246,11 +250,12 @@ pub(super) fn failover(failover: &Failover<'_>) -> Promotion<FailoverByExchangeD
             promote: vec![hand_over(to, candidate, ready)],
             after: following
                 .iter()
-                .map(|(member, server)| awaited_unless_delayed(follow(request, member), server))
+                .map(|(member, server)| awaited_if_current(follow(request, member), server))
                 .collect(),
             details: FailoverByExchangeDetails {
                 unreplicated: plain.details.unreplicated,
                 takeover: takeover(request),
+                verify: None,
             },
             ..Promotion::default()
         }
@@ -270,7 +275,7 @@ pub(super) fn final_position(channel: &Channel) -> Option<String> {
     let (file, offset) = if channel.has_delayed_transactions() {
         // It keeps its relay log.
         channel.received_position.as_ref()?
-    } else if channel.is_idle {
+    } else if channel.is_idle || channel.has_failed_applier() {
         channel.applied.as_ref()?
     } else {
         return None;

@@ -191,12 +191,20 @@ impl Failover<'_> {
                 objections.push(delayed::refuse_candidate(name, server));
             }
 
-            if !channel.is_applying() {
+            // A broken sibling can be rebuilt only once there is a primary.
+            let stays_behind = channel.has_failed_applier() && name != self.candidate_name();
+            if !channel.is_applying() && !stays_behind {
+                let start = if server.is_mariadb() || server.release() < Some(vec![8, 0, 22]) {
+                    "START SLAVE SQL_THREAD"
+                } else {
+                    "START REPLICA SQL_THREAD"
+                };
                 let reason = format!("{name} does not apply transactions ({})", channel.state());
                 objections.push(
                     Rule::Replicating
                         .permanent(reason)
-                        .requirement("received transactions must be applied before the promotion"),
+                        .requirement("received transactions must be applied before the promotion")
+                        .fix(format!("correct any error, and run `{start}` on {name}")),
                 );
             }
 
@@ -312,7 +320,7 @@ impl Failover<'_> {
                 .siblings
                 .iter()
                 .map(|(member, server)| {
-                    delayed::awaited_unless_delayed(
+                    delayed::awaited_if_current(
                         steps::replicate_from(member, to, self.candidate),
                         server,
                     )
@@ -325,6 +333,7 @@ impl Failover<'_> {
                 },
                 redirect: Redirect::AfterPromotion,
                 rejoin: Some(rejoin(from, to, self.candidate, after_rejoin).into()),
+                verify: None,
             },
             ..Promotion::default()
         }

@@ -40,6 +40,7 @@ use crate::engine::{
     SwitchoverPath,
 };
 use crate::model::{PodName, Rule};
+use crate::phrase::text;
 use crate::plan::{Step, Summary};
 pub(super) use check::PromotionCheck;
 pub(super) use exchange::why_primary_stays;
@@ -121,10 +122,20 @@ impl Failover<'_> {
         promotion
             .notes
             .extend(delayed::notes(self.request, &self.siblings));
-        promotion.notes.extend(events::disabled_note(
+        promotion.notes.extend(events::disabled_notes(
+            &self.request.workload.meta.namespace,
             self.request.new_primary(),
             self.candidate,
         ));
+        for (member, server) in &self.siblings {
+            if server.has_failed_applier() {
+                promotion.notes.push(text!(
+                    "{} has a replication error, and is not awaited; it needs a `rebuild`",
+                    member.pod.name
+                ));
+            }
+        }
+
         // Only the failed primary could list them.
         promotion
             .interim_notes

@@ -133,7 +133,11 @@ pub(in crate::engines::mysql) fn repair(
 
     if !repair.promote.is_empty() || !repair.after.is_empty() || repair.details.rejoin.is_some() {
         repair.objections.extend(check_gtids(all()));
-        repair.notes.extend(events::disabled_note(to, primary));
+        repair.notes.extend(events::disabled_notes(
+            &request.workload.meta.namespace,
+            to,
+            primary,
+        ));
     }
     Some(repair)
 }

@@ -182,6 +182,17 @@ pub(super) fn failover_note(
     ))
 }
 
+/// Like [`failover_note`], if the data of the candidate starts in the pod of the failed primary.
+pub(super) fn failover_by_exchange_note(primary: &str, candidate: &Server) -> Option<Text> {
+    if !semi_sync::is_on(semi_sync::replica_flag(candidate)) {
+        return None;
+    }
+    Some(text!(
+        "semi-synchronous replication is OFF on {primary} afterwards, unless it is enabled at \
+         startup"
+    ))
+}
+
 /// Builds the arguments of a script that sets variables.
 pub(super) fn to_args(flags: &[(&'static str, bool)]) -> Vec<&'static str> {
     flags

@@ -16,5 +16,5 @@ umask 077
 } >"$file.new"
 chown "$(stat -c %u:%g "$dir/mysql")" "$file.new"
 mv "$file.new" "$file"
-sync
+sync -f "$dir" || sync
 ok

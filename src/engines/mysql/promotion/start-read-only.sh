@@ -42,5 +42,5 @@ printf '%s\n' "$text" >"$file.new"
 chown "$(stat -c %u:%g "$dir/mysql")" "$file.new"
 chmod 640 "$file.new"
 mv "$file.new" "$file"
-sync
+sync -f "$dir" || sync
 ok

@@ -281,7 +281,7 @@ pub(super) fn after(switchover: &Switchover<'_>) -> Vec<Step> {
         ..disconnect_clients(from)
     }];
     steps.extend(switchover.siblings.iter().map(|(member, server)| {
-        delayed::awaited_unless_delayed(replicate_from(member, to, switchover.candidate), server)
+        delayed::awaited_if_current(replicate_from(member, to, switchover.candidate), server)
     }));
     if let Some(last) = steps.last_mut() {
         last.ensures.push(replicates_from(from, to));

@@ -47,10 +47,11 @@ impl Failover<'_> {
         objections.extend(servers.check_most_advanced());
         objections.extend(servers.check_disconnected());
         Ok(Promotion::unless_refused(objections, || {
-            let promotion = self.promotion(DataLoss {
+            let loss = DataLoss {
                 estimate: self.loss_estimate(cluster),
                 ..servers.data_loss()
-            });
+            };
+            let promotion = self.promotion(&servers, loss);
             let promotion = postgres::preconditions::in_failover(&servers, promotion);
             postgres::wal_readers::in_failover_without_rejoin(&servers, promotion)
         }))
@@ -120,7 +121,11 @@ impl Failover<'_> {
         })
     }
 
-    fn promotion(&self, loss: DataLoss) -> Promotion<FailoverDetails> {
+    fn promotion(
+        &self,
+        servers: &postgres::Failover<'_>,
+        loss: DataLoss,
+    ) -> Promotion<FailoverDetails> {
         let (from, to) = (
             self.failed_primary.pod.as_str(),
             &self.request.candidate.pod.name,
@@ -144,16 +149,19 @@ impl Failover<'_> {
                  fails over from {to}"
             ));
         }
+        let mut after = postgres::preconditions::catch_up_siblings(servers);
+        after.push(steps::wait_for_remaining_replicas(self));
         Promotion {
             summary,
             notes,
             before: vec![steps::test_api_access(&self.request.candidate)],
             promote: vec![steps::request_failover(self)],
-            after: vec![steps::wait_for_remaining_replicas(self)],
+            after,
             details: FailoverDetails {
                 unreplicated: Unreplicated::of(loss),
                 redirect: Redirect::ByFailoverManager,
                 rejoin: None,
+                verify: servers.verify_archiver(),
             },
             ..Promotion::default()
         }

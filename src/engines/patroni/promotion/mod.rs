@@ -50,9 +50,8 @@ impl Replication for ApiState {
 /// Patroni decides the roles, so volumes are never exchanged.
 pub(super) const METHODS: PromotionMethods = PromotionMethods {
     switchover: Some(|answers, request, from| {
-        let mut promotion = replication::with_primary(answers, request, from, switchover);
-        postgres::preconditions::add_to_patroni_switchover(answers, request, from, &mut promotion);
-        postgres::wal_readers::in_patroni_switchover(answers, request, from, promotion)
+        let promotion = replication::with_primary(answers, request, from, switchover);
+        postgres::complete_patroni_switchover(answers, request, from, promotion)
     }),
     failover: Some(|answers, request, failed| {
         replication::without_primary(answers, request, failed, failover)

@@ -20,8 +20,6 @@ segment_bytes=$(sql -c "SELECT setting FROM pg_settings WHERE name = 'wal_segmen
 
 deadline=$(($(date +%s) + 10))
 report_progress() {
-  # The next script would only repeat the file that has failed.
-  if [ -n "$gap_timeline" ]; then rm -f "$queued_record" && ok "$gap_timeline"; fi
   if [ "$(date +%s)" -gt "$deadline" ]; then again "archiving $1"; fi
 }
 archive_waiting_files report_progress

@@ -23,6 +23,9 @@ const MAX_WAITING_FILES: u64 = 16;
 /// Timeout until the waiting files are archived.
 const ARCHIVE_TIMEOUT: Timeout = Timeout::seconds(1800);
 
+/// Longer than the wait in `verify.sh`.
+const VERIFY_TIMEOUT: Timeout = Timeout::seconds(300);
+
 /// Timeout of a command that reads or changes the record of gaps.
 const RECORD_TIMEOUT: Timeout = Timeout::seconds(60);
 
@@ -150,7 +153,7 @@ pub(super) fn wait_for_archiver(member: &MemberServer, server: &Server) -> Optio
 pub(super) fn verify_archiver(primary: &MemberServer) -> Step {
     let description = format!("check that {} archives its WAL", primary.pod.name);
     let effect = primary.poll(description, operations::VERIFY_ARCHIVER.with(&[]));
-    lasting_step(effect, "it only reads", ARCHIVE_TIMEOUT)
+    lasting_step(effect, "it only reads", VERIFY_TIMEOUT)
 }
 
 /// Makes the primary archive the WAL that waits on a standby, or records the gap.

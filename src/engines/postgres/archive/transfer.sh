@@ -78,21 +78,25 @@ archive_file() {
   switch_primary_wal
   return 1
 }
-# Archives the waiting files one at a time, so that they cannot fill the volume of the primary. Sets
-# $gap_timeline if one fails, and continues with the next timeline. For $1, see $2 of `archive_file`.
+# Archives the waiting files one at a time, so that they cannot fill the volume of the primary. Stops
+# at a file that fails, and sets $gap_timeline. For $1, see $2 of `archive_file`.
+# The newest file comes first: the oldest ones may be duplicates, which many archives refuse. A server
+# marks its segments from before archive_mode, and may crash before it has marked a file as done.
 archive_waiting_files() {
-  gap_timeline=''
+  gap_timeline='' newest_first=''
   for ready_file in "$archive_status"/*.ready; do
-    wal_file=${ready_file##*/} && wal_file=${wal_file%.ready}
+    wal_file=${ready_file##*/}
+    case ${wal_file%%.*} in *[!0-9A-F]*) continue ;; esac
+    newest_first="${wal_file%.ready} $newest_first"
+  done
+  for wal_file in $newest_first; do
     if ! is_needed "$wal_file"; then continue; fi
-    file_timeline=$((0x$(printf %.8s "$wal_file")))
-    if [ "$file_timeline" = "$gap_timeline" ]; then continue; fi
     "$1" "$wal_file"
     if ! archive_file "$wal_file" "$1"; then
-      gap_timeline=$file_timeline
-      continue
+      gap_timeline=$((0x$(printf %.8s "$wal_file")))
+      break
     fi
-    mv "$ready_file" "$archive_status/$wal_file.done" || true
+    mv "$archive_status/$wal_file.ready" "$archive_status/$wal_file.done" || true
   done
   rm -f "$queued_record"
 }

@@ -12,16 +12,16 @@
 
 mod probe;
 
+use std::cmp::Reverse;
+
 use self::probe::Login;
 pub(super) use self::probe::probe;
 use super::promotion::{Failover, Switchover, check_unlogged_tables};
 use super::server::Server;
 use super::topology::{ProbedPods, read_pods};
 use super::{archive_before_stop, operations};
-use crate::engine::replication::Responding;
-use crate::engine::{
-    Maintenance, MemberServer, ProbeAnswers, Promotion, PromotionRequest, RemovalRequest,
-};
+use crate::engine::replication::{Responding, describe_untested_logins};
+use crate::engine::{Maintenance, MemberServer, ProbeAnswers, Promotion, RemovalRequest};
 use crate::model::{Objection, PodName, Rule, SyncState, Topology};
 use crate::phrase::{Text, few, text};
 use crate::plan::{Step, Timeout, Undo};
@@ -80,19 +80,6 @@ pub(super) fn add_to_switchover<Details>(
     }
 }
 
-pub(in crate::engines) fn add_to_patroni_switchover<Details>(
-    answers: &ProbeAnswers<'_>,
-    request: &PromotionRequest<'_>,
-    from: &MemberServer,
-    promotion: &mut Promotion<Details>,
-) {
-    let probed_pods = read_pods(answers.pods, answers.outputs);
-    // The planner refuses a switchover while a server does not respond.
-    if let Ok(switchover) = Switchover::read(answers, request, &probed_pods, from) {
-        add_to_switchover(&switchover, promotion);
-    }
-}
-
 /// Adds the part that applies without a primary. None of it refuses a failover.
 pub(in crate::engines) fn in_failover<Details>(
     failover: &Failover<'_>,
@@ -101,13 +88,19 @@ pub(in crate::engines) fn in_failover<Details>(
     promotion
         .before
         .extend(catch_up(&failover.request.candidate, failover.candidate));
-    for (member, server) in &failover.siblings {
-        if let Some(step) = catch_up(member, server) {
-            promotion.after.insert(0, step);
-        }
-    }
     promotion.notes.extend(delay_notes(&failover.siblings));
     promotion
+}
+
+/// The steps without which the other standbys may never reach the timeline of a failover. Commits
+/// may wait for the first of them, so the one with the least WAL to replay begins.
+pub(in crate::engines) fn catch_up_siblings(failover: &Failover<'_>) -> Vec<Step> {
+    let mut siblings = failover.siblings.clone();
+    siblings.sort_by_key(|(_, server)| Reverse(server.replay_lsn));
+    siblings
+        .into_iter()
+        .filter_map(|(member, server)| catch_up(member, server))
+        .collect()
 }
 
 /// The objections and steps before a restart or a migration in place.
@@ -276,13 +269,7 @@ fn untested_logins_note(answers: &ProbeAnswers<'_>, probed_pods: &ProbedPods<'_>
             untested.push(probed.name());
         }
     }
-    if untested.is_empty() {
-        return None;
-    }
-    Some(text!(
-        "not checked: a new replication login of {}",
-        few(&untested)
-    ))
+    describe_untested_logins(&untested)
 }
 
 fn delay_notes(standbys: &[Responding<'_, Server>]) -> Vec<Text> {

@@ -2,10 +2,9 @@
 //! be in effect. It judges the candidate as it will be once the planner has carried them over.
 
 use super::Switchover;
-use crate::engines::postgres::slots::without_ordinal;
 use crate::model::{
     Applies, Configuration, Difference, Entry, EntryKey, EntryKind, Known, Objection, Place,
-    PodName, Rule, entry_names,
+    PodName, Rule, entry_names, in_same_statefulset,
 };
 use crate::phrase::{Text, kubectl, list, text};
 
@@ -24,7 +23,7 @@ pub(super) fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
         let member = switchover.answers.topology.member(&pod)?;
         member.configuration.as_ref()
     };
-    // A run repeats the checks of its plan without the configurations.
+    // A run reads the configurations again only for a step that carries or compares them.
     let Some(of_primary) = queried(switchover.from.name()) else {
         return Vec::new();
     };
@@ -172,7 +171,7 @@ impl Comparison<'_, '_> {
         };
         let from = &self.switchover.from.pod.name;
         let to = &self.switchover.request.candidate.pod.name;
-        without_ordinal(from) == without_ordinal(to) && is_updated(to) && !is_updated(from)
+        in_same_statefulset(from, to) && is_updated(to) && !is_updated(from)
     }
 
     /// Whether [`Self::restart_fix`] activates the primary's value on the candidate.

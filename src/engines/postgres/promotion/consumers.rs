@@ -210,20 +210,13 @@ fn carry_over(switchover: &Switchover<'_>, slots: &[&SlotRow]) -> Vec<Step> {
             unused.push(slot.slot_name.clone());
         }
     }
-    let create = |mut names: Vec<String>| {
+    let missing = |mut names: Vec<String>| {
         names.retain(|name| switchover.candidate.slot_named(name).is_none());
-        steps::create_slots(to, &names)
+        names
     };
 
-    let mut planned = Vec::from_iter(create(used.clone()));
-    if let Some(mut step) = create(unused) {
-        if let Effect::Command { operation, .. } = &mut step.effect {
-            operations::CREATE_UNUSED_SLOTS
-                .name
-                .clone_into(&mut operation.name);
-        }
-        planned.push(step);
-    }
+    let mut planned = Vec::from_iter(steps::create_slots(to, &missing(used.clone())));
+    planned.extend(steps::create_unused_slots(to, &missing(unused)));
     if !used.is_empty() {
         let description = format!("{} has the WAL for {}", to.pod.name, slot_names(&used));
         let check = PromotionCheck::RetainsWal {

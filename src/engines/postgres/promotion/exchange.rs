@@ -17,9 +17,9 @@ use crate::engine::replication::Responding;
 use crate::engine::{
     ExchangeDetails, FailoverByExchangeDetails, MemberServer, Promotion, PromotionRequest, Takeover,
 };
-use crate::engines::postgres::operations;
 use crate::engines::postgres::server::Server;
 use crate::engines::postgres::slots::is_member_slot;
+use crate::engines::postgres::{operations, preconditions};
 use crate::plan::{Effect, Step, Summary};
 
 pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion<ExchangeDetails> {
@@ -118,15 +118,18 @@ pub(super) fn failover(failover: &Failover<'_>) -> Promotion<FailoverByExchangeD
 
     Promotion::unless_refused(failover.objections(), || {
         let plain = failover.promotion();
+        let mut after = preconditions::catch_up_siblings(failover);
+        after.extend(follow(request, &failover.siblings));
         Promotion {
             summary: plain.summary,
             notes: plain.notes,
             before,
             promote: plain.promote,
-            after: follow(request, &failover.siblings),
+            after,
             details: FailoverByExchangeDetails {
                 unreplicated: plain.details.unreplicated,
                 takeover: takeover(request.new_primary(), failover.candidate),
+                verify: plain.details.verify,
             },
             ..Promotion::default()
         }

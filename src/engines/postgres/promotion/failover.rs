@@ -23,10 +23,10 @@ use crate::engine::{
 };
 use crate::engines::postgres::server::{Lsn, Server};
 use crate::engines::postgres::topology::ProbedPods;
-use crate::engines::postgres::{archive, operations};
+use crate::engines::postgres::{archive, operations, preconditions};
 use crate::model::{Known, Objection, PodName, Probe, Rule, Verdict};
 use crate::phrase::{list, text};
-use crate::plan::{Summary, Timeout};
+use crate::plan::{Step, Summary, Timeout};
 
 /// Identifies the output of the data loss measurement.
 const DATA_LOSS_PROBE: &str = "postgres-remains";
@@ -341,18 +341,7 @@ impl Failover<'_> {
             interim_notes,
             before,
             promote: vec![steps::promote_without_primary(self.request, from)],
-            after: self
-                .siblings
-                .iter()
-                .map(|(member, _)| {
-                    steps::replicate_from(
-                        member,
-                        &to.pod.name,
-                        &address,
-                        &self.slot(&member.pod.name),
-                    )
-                })
-                .collect(),
+            after: self.attach_siblings(&address),
             details: FailoverDetails {
                 unreplicated: Unreplicated {
                     limit_loss: self.limit_loss(),
@@ -360,9 +349,36 @@ impl Failover<'_> {
                 },
                 redirect: Redirect::BeforePromotion,
                 rejoin: Some(rejoin.into()),
+                verify: self.verify_archiver(),
             },
             ..Promotion::default()
         }
+    }
+
+    /// Repoints all standbys before it waits for any: commits may need only the fastest one.
+    fn attach_siblings(&self, address: &Address) -> Vec<Step> {
+        let mut planned = Vec::new();
+        let mut streaming = Vec::new();
+        for (member, _) in &self.siblings {
+            let slot = self.slot(&member.pod.name);
+            let mut repoint = steps::replicate_from(member, self.candidate_name(), address, &slot);
+            streaming.append(&mut repoint.ensures);
+            planned.push(repoint);
+        }
+
+        planned.extend(preconditions::catch_up_siblings(self));
+        if let Some(last) = planned.last_mut() {
+            last.ensures = streaming;
+        }
+        planned
+    }
+
+    /// The step that warns if the new primary cannot reach the archive. The step that records the
+    /// gap already warns of a missing command.
+    pub(in crate::engines) fn verify_archiver(&self) -> Option<Step> {
+        self.candidate
+            .archives()
+            .then(|| archive::verify_archiver(self.request.new_primary()))
     }
 
     fn limit_loss(&self) -> Option<HelperTask> {

@@ -34,5 +34,8 @@ rm -f "$dir/recovery.signal"
 : >"$dir/standby.signal"
 chown_to_server "$dir/standby.signal"
 rm -rf "$dir"/kubectl-stateful.*
-sync
+# A plain `sync` also waits for the other disks of the node.
+for place in "$dir" "$dir/pg_wal" "$dir"/pg_tblspc/*; do
+  if [ -d "$place" ]; then sync -f "$place" || sync; fi
+done
 ok "$method"

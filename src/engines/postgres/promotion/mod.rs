@@ -107,6 +107,22 @@ pub(in crate::engines) fn plan_switchover(
     })
 }
 
+/// Adds the preconditions, the archive and the outside consumers to a switchover by Patroni.
+pub(in crate::engines) fn complete_patroni_switchover(
+    answers: &ProbeAnswers<'_>,
+    request: &PromotionRequest<'_>,
+    from: &MemberServer,
+    mut promotion: Promotion<SwitchoverDetails>,
+) -> Promotion<SwitchoverDetails> {
+    let probed_pods = Server::read_pods(answers);
+    // The planner refuses a switchover while a server does not respond.
+    let Ok(switchover) = Switchover::read(answers, request, &probed_pods, from) else {
+        return promotion;
+    };
+    preconditions::add_to_switchover(&switchover, &mut promotion);
+    wal_readers::in_patroni_switchover(&switchover, promotion)
+}
+
 pub(in crate::engines) fn plan_election(
     answers: &ProbeAnswers<'_>,
     request: &PromotionRequest<'_>,

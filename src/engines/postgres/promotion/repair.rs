@@ -45,9 +45,11 @@ pub(in crate::engines::postgres) fn repair(
         notes: diverged.iter().map(needs_rebuild).collect(),
         ..Promotion::default()
     };
+    // Any standby may have been the primary of the timeline that a promotion ends.
+    let ends_archived_timeline = primary.in_recovery && primary.archives();
     let transfers: Vec<_> = standbys
         .iter()
-        .filter(|(_, server)| server.has_wal_to_transfer(primary))
+        .filter(|(_, server)| ends_archived_timeline || server.has_wal_to_transfer(primary))
         .map(|(member, _)| archive::transfer(member, to))
         .collect();
     if detached.is_empty()
@@ -154,6 +156,9 @@ pub(in crate::engines::postgres) fn repair(
             &obsolete,
             steps::streams_from(&member.pod.name, name),
         ));
+    }
+    if primary.in_recovery && probed_pods.servers().any(Server::archives) {
+        repair.after.push(archive::verify_archiver(to));
     }
     Some(repair)
 }

@@ -3,6 +3,7 @@
 use super::Switchover;
 use super::check::{PromotionCheck, slot_names, slots_dropped, slots_exist};
 use crate::engine::condition::Condition;
+use crate::engine::operation::Definition;
 use crate::engine::promotion::step;
 use crate::engine::removal::observed_undo;
 use crate::engine::{MemberServer, ProbeAnswers, PromotionRequest};
@@ -74,6 +75,15 @@ pub(in crate::engines::postgres) fn create_slots(
     to: &MemberServer,
     names: &[String],
 ) -> Option<Step> {
+    create_slots_with(&operations::CREATE_SLOTS, to, names)
+}
+
+/// Creates slots that retain WAL only from their first use.
+pub(super) fn create_unused_slots(to: &MemberServer, names: &[String]) -> Option<Step> {
+    create_slots_with(&operations::CREATE_UNUSED_SLOTS, to, names)
+}
+
+fn create_slots_with(operation: &Definition, to: &MemberServer, names: &[String]) -> Option<Step> {
     if names.is_empty() {
         return None;
     }
@@ -88,10 +98,7 @@ pub(in crate::engines::postgres) fn create_slots(
         )
     };
     let drop = to.command(describe("drop"), operations::DROP_SLOTS.with(&arguments));
-    let create = to.command(
-        describe("create"),
-        operations::CREATE_SLOTS.with(&arguments),
-    );
+    let create = to.command(describe("create"), operation.with(&arguments));
     let undo = observed_undo(drop, slots_dropped(&to.pod.name, names));
     Some(Step::observed(
         create,

@@ -662,3 +662,16 @@ fn a_short_host_name_is_completed_unless_the_login_depends_on_it() {
         assert_eq!(steps.contains("\"db-1.db\""), is_needed, "{steps}");
     }
 }
+
+#[test]
+fn a_failover_repoints_a_standby_before_it_waits_for_its_replay() {
+    let mut scene = without_primary();
+    scene.0[2]["settings"]["max_standby_streaming_delay"] = json!("-1");
+    let after = scene.failover(LOSS_OUTPUT, true).after;
+    let [repoint, catch_up] = &after[..] else {
+        panic!("{after:?}");
+    };
+    assert_eq!(repoint.effect.to_string(), "make db-2 replicate from db-1");
+    assert_eq!(repoint.ensures, []);
+    assert_eq!(catch_up.ensures, [super::streams_from("db-2", "db-1")]);
+}

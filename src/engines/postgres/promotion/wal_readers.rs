@@ -3,13 +3,9 @@
 
 use super::consumers::{self, SlotManager};
 use super::{Failover, Switchover, activation};
-use crate::engine::{
-    ElectionDetails, ExchangeDetails, MemberServer, ProbeAnswers, Promotion, PromotionRequest,
-    SwitchoverDetails,
-};
+use crate::engine::{ElectionDetails, ExchangeDetails, Promotion, SwitchoverDetails};
 use crate::engines::postgres::archive::{self, RemainingWal};
-use crate::engines::postgres::slots::without_ordinal;
-use crate::engines::postgres::topology::read_pods;
+use crate::model::in_same_statefulset;
 use crate::phrase::text;
 use crate::plan::Step;
 
@@ -79,20 +75,14 @@ pub(super) fn in_election(
     promotion
 }
 
-pub(in crate::engines) fn in_patroni_switchover(
-    answers: &ProbeAnswers<'_>,
-    request: &PromotionRequest<'_>,
-    from: &MemberServer,
+pub(super) fn in_patroni_switchover(
+    switchover: &Switchover<'_>,
     mut promotion: Promotion<SwitchoverDetails>,
 ) -> Promotion<SwitchoverDetails> {
-    let probed_pods = read_pods(answers.pods, answers.outputs);
-    // The planner refuses a switchover while a server does not respond.
-    if let Ok(switchover) = Switchover::read(answers, request, &probed_pods, from) {
-        prepare(&switchover, SlotManager::Patroni, &mut promotion);
-        promotion
-            .after
-            .extend(finish(&switchover, SlotManager::Patroni));
-    }
+    prepare(switchover, SlotManager::Patroni, &mut promotion);
+    promotion
+        .after
+        .extend(finish(switchover, SlotManager::Patroni));
     promotion
 }
 
@@ -191,8 +181,7 @@ fn add_to_failover<Details>(
 
     // Only the StatefulSet of the primary may have an archive. The step itself finds that out.
     let new_primary = failover.request.new_primary();
-    let changes_template =
-        without_ordinal(&new_primary.pod.name) != without_ordinal(failover.candidate_name());
+    let changes_template = !in_same_statefulset(&new_primary.pod.name, failover.candidate_name());
     let is_undecided = changes_template && candidate.archive.is_some();
     if (candidate.may_archive() || is_undecided)
         && let Some(timeline) = candidate.timeline()

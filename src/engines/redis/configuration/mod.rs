@@ -3,17 +3,26 @@
 
 use super::{CLIENT, operations, probe};
 use crate::engine::configuration::{Configurator, MemoryKeeper};
+use crate::model::{ContainerName, Workload};
 
-const SCRIPT: &[&str] = &[
-    CLIENT,
-    include_str!("../settings.sh"),
-    include_str!("tables.sh"),
-    include_str!("read.sh"),
-];
+fn script(workload: &Workload, server: &ContainerName) -> String {
+    let mut containers = workload.template.containers.iter();
+    let omits_login =
+        containers.any(|container| container.name == *server && container.omits_replication_login);
+    let parameter = format!("template_omits_login={omits_login}\n");
+    [
+        CLIENT,
+        include_str!("../settings.sh"),
+        include_str!("tables.sh"),
+        parameter.as_str(),
+        include_str!("read.sh"),
+    ]
+    .concat()
+}
 
 pub(super) const CONFIGURATOR: Configurator = Configurator {
     probe: probe::ID,
-    script: |_, _| SCRIPT.concat(),
+    script,
     export: operations::EXPORT_CONFIGURATION,
     import: operations::IMPORT_CONFIGURATION,
     revert: operations::REVERT_CONFIGURATION,
@@ -21,5 +30,6 @@ pub(super) const CONFIGURATOR: Configurator = Configurator {
     memory: Some(MemoryKeeper {
         save: operations::SAVE_CONFIGURATION,
         restore: operations::RESTORE_CONFIGURATION,
+        required_replicas: Some("min-replicas-to-write"),
     }),
 };

@@ -1,8 +1,8 @@
 # Sets the entries of `save.sh` again.
 [ -e "$saved" ] || ok
 read -r member </proc/sys/kernel/hostname
-records=$(cat "$saved")
-persistence=$(cli INFO persistence </dev/null) || again "the server does not respond"
+records=$(cat "$saved") || failed "cannot read $saved"
+find_data_files
 
 # Whether the start did not find the data. Clients may have written since, so a few keys prove nothing.
 lacks_keys() {
@@ -12,29 +12,18 @@ lacks_keys() {
   count_keys
   [ $((keys * 2)) -le "$found" ]
 }
-# `appendonly` and `save` overwrite the files that the start has ignored, which may be the only copy.
-keep_ignored_files() {
-  case $persistence in *aof_enabled:1*) set -- dbfilename ;; *) set -- appenddirname appendfilename ;; esac
-  for file_setting in "$@"; do
-    look_up "$running" "setting:$file_setting"
-    base=$(unquoted "$found")
-    if [ -e "$directory/$base" ] && [ ! -e "$kept/$base" ]; then
-      { mkdir -p "$kept" && mv "$directory/$base" "$kept/"; } || failed "cannot move $directory/$base to $kept"
-    fi
-  done
-}
-kept=$directory/kubectl-stateful.not-loaded.$(server_field run_id)
+would_overwrite_newer_aof() { has_line "$records" 'setting:appendonly "yes"' && has_ignored_newer_aof; }
 # A replica gets its keys from its master.
 case $(replication_info) in
   *role:slave*) ;;
-  *) if lacks_keys; then keep_ignored_files; fi ;;
+  *) if lacks_keys || would_overwrite_newer_aof; then keep_ignored_files; fi ;;
 esac
 
 overruled='' rejected=''
-while read -r wanted new_value <&4; do
-  case $wanted in member | start:*) continue ;; esac
+restore_entry() {
+  wanted=${1%% *} new_value=${1#* }
   look_up "$running" "$wanted"
-  if [ "$found" = "$new_value" ]; then continue; fi
+  if [ "$found" = "$new_value" ]; then return; fi
   # A restart may be meant to apply a new template, such as a rotated password. After an exchange of
   # volumes, the expected values are those of the other member.
   if has_line "$records" "member $member" && ! has_line "$records" "start:$wanted $found"; then
@@ -43,11 +32,21 @@ while read -r wanted new_value <&4; do
     replies || again "the server does not respond"
     rejected="$rejected, ${wanted#setting:}"
   fi
+}
+# The rules of the user of this script come last, because they may reject its next command.
+own_record=
+while read -r record <&4; do
+  case $record in
+    'member '* | start:*) ;;
+    "user:${login:-default} "*) own_record=$record ;;
+    *) restore_entry "$record" ;;
+  esac
 done 4<"$saved"
-rm "$saved"
+if [ -n "$own_record" ]; then restore_entry "$own_record"; fi
+rm "$saved" || true
 problems="${overruled:+; its template sets${overruled#,}}${rejected:+; the server rejects${rejected#,}}"
 if [ -d "$kept" ]; then
-  ok "warning: $member has started without many of its keys; the files that it did not load are in $kept$problems"
+  ok "warning: $member has started without some of its data; the files that it did not load are in $kept$problems"
 fi
 if [ -n "$problems" ]; then ok "warning: $member has lost values from its memory:${problems#;}"; fi
 ok

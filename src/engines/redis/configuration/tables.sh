@@ -20,18 +20,16 @@ is_fixed() {
 }
 # Sets $found to the last value of the entry $2 in the table $1, or to `absent`.
 look_up() {
-  found=$(printf '%s\n' "$1" | values_of "$2 ")
-  found=${found##*"$newline"}
-  found=${found:-absent}
+  found=absent sought=$2
+  each_line match_entry "$1"
 }
+match_entry() { case $1 in "$sought "?*) found=${1#* } ;; esac; }
 has_line() { case $newline$1$newline in *"$newline$2$newline"*) ;; *) return 1 ;; esac; }
 has_entry() { case $newline$1 in *"$newline$2 "*) ;; *) return 1 ;; esac; }
-# Turns the reply to ACL LIST into a table. Loading a user adds a flag that is the default.
-as_users() {
-  while read -r word name rules; do
-    case $rules in *' sanitize-payload'*) rules=${rules%% sanitize-payload*}${rules#* sanitize-payload} ;; esac
-    if [ "$word" = user ]; then printf '%s\n' "user:$name $rules"; fi
-  done
+# Turns a line of ACL LIST into one of a table. Loading a user adds a flag that is the default.
+print_user() {
+  case $1 in *' sanitize-payload'*) set -- "${1%% sanitize-payload*}${1#* sanitize-payload}" ;; esac
+  case $1 in 'user '*) printf '%s\n' "user:${1#* }" ;; esac
 }
 # Whether the file $1 is writable, and on a PVC like the data.
 is_on_volume() {
@@ -44,63 +42,86 @@ is_on_volume() {
   case $file_root in '' | *kubernetes.io~empty-dir*) return 1 ;; esac
   [ "$file_device" = "$data_device" ]
 }
-# Prints the directives as a table, with `volume` or `template` before each line.
-print_declared() {
-  printf '%s\n' "$directives" | {
-    previous_file='' points='' rewritten_file=''
-    while read -r file name value; do
-      # A server without files and arguments has only empty lines.
-      [ -n "$file" ] || continue
-      if [ "$file" != "$previous_file" ]; then
-        previous_file=$file place=template
-        if is_on_volume "$file"; then place=volume; fi
-      fi
-      # A new pod does not have the lines that were appended to a file of the template.
-      if [ "$place $name" = 'template rewritten' ]; then rewritten_file=$file; fi
-      if [ "$file" = "$rewritten_file" ]; then continue; fi
-      case $name in
-        rewritten | rename-command) continue ;;
-        user) printf '%s\n' "$place user:$value" && continue ;;
-        loadmodule) printf '%s\n' "$place module:$(unquoted "${value%% *}") loaded" && continue ;;
-        save)
-          case $value in '""' | "''") points= ;; *) points=${points:+$points }$(unquoted "$value") ;; esac
-          value=$points ;;
-        *slave*) name=${name%%slave*}replica${name#*slave} ;;
-        *ziplist*) [ "$major_version" -lt 7 ] || name=${name%%ziplist*}listpack${name#*ziplist} ;;
-        lua-time-limit) [ "$major_version" -lt 7 ] || name=busy-reply-threshold ;;
-      esac
-      case $value in \"* | \'*) ;; *) value=\"$value\" ;; esac
-      printf '%s\n' "$place setting:$name $value"
-    done
-  }
+# Whether the file $1 was written after the init containers, and before this container got its /dev.
+is_from_earlier_container() {
+  [ -n "${initialized_seconds-}" ] || return 1
+  written=$(date -r "$1" +%s) || return 1
+  # shellcheck disable=SC3013 # dash, bash and BusyBox have it
+  [ "$written" -gt "$initialized_seconds" ] && [ /dev -nt "$1" ]
+}
+# Adds the directive $1 to the tables $declared and $on_volume, and its file to $edited_files if a new pod would lack an edit.
+declare_directive() {
+  file=${1%% *} name=${1#* } value=${1#* * }
+  name=${name%% *}
+  if [ "$file" != "$previous_file" ]; then
+    previous_file=$file place=template
+    if is_on_volume "$file"; then
+      place=volume
+    elif [ -n "$config" ] && [ -w "$file" ] && has_line "$directives" "$file rewritten"; then
+      place=memory
+      # A restart of the container resets the statistics, but keeps a file in an emptyDir.
+      is_edited "$file" || has_started_rewritten=yes
+    elif [ -w "$file" ] && is_edited "$file"; then
+      edited_files="$edited_files $file"
+      if [ -n "$config" ]; then place=memory; fi
+    elif [ -w "$file" ] && is_from_earlier_container "$file"; then
+      edited_files="$edited_files $file"
+    fi
+  fi
+  # An editor and CONFIG REWRITE change lines in place, so no line of such a file shows the value of a new pod.
+  if [ "$place" = memory ] && [ "$name" != loadmodule ]; then return; fi
+  case $name in
+    rewritten | rename-command) return ;;
+    save)
+      case $value in '""' | "''") points= ;; *) points=${points:+$points }$(unquoted "$value") ;; esac
+      value=$points ;;
+    *slave*) name=${name%%slave*}replica${name#*slave} ;;
+    *ziplist*) [ "$major_version" -lt 7 ] || name=${name%%ziplist*}listpack${name#*ziplist} ;;
+    lua-time-limit) [ "$major_version" -lt 7 ] || name=busy-reply-threshold ;;
+  esac
+  case $name:$value in
+    user:*) declaration=user:$value ;;
+    loadmodule:*)
+      if [ "$place" = memory ] && may_have_run 'module|load' 'module|loadex'; then return; fi
+      declaration="module:$(unquoted "${value%% *}") loaded" ;;
+    "$name":[\"\']*) declaration="setting:$name $value" ;;
+    *) declaration="setting:$name \"$value\"" ;;
+  esac
+  declared=$declared$declaration$newline
+  if [ "$place" = volume ]; then on_volume=$on_volume$declaration$newline; fi
 }
 # Sets the tables $running, $declared and $on_volume, and $started if the settings of the start are known.
 read_tables() {
-  major_version=$(server_field redis_version) && major_version=${major_version%%.*}
-  acl_file=$(setting aclfile) || acl_file=
+  if [ -n "$config" ]; then
+    { read_settings "$config" && has_entry "$settings" setting:maxmemory; } || again "its settings could not be read"
+    look_up "$settings" setting:aclfile
+    case $found in absent | '""') acl_file= ;; *) acl_file=$(unquoted "$found") ;; esac
+  else
+    acl_file=$(configured aclfile) || acl_file=
+  fi
   case $acl_file in '' | /*) ;; *) acl_file=$directory/$acl_file ;; esac
-  directives=$directives$newline$(print_directives "$acl_file")
-  declared=$(print_declared)
-  on_volume=$(printf '%s\n' "$declared" | values_of 'volume ')
-  declared=$(printf '%s\n' "$declared" | while read -r _ line; do printf '%s\n' "$line"; done)
+  if [ -n "$acl_file" ]; then directives=$directives$newline$(print_directives "$acl_file"); fi
+  declared='' on_volume='' previous_file='' points='' edited_files='' has_started_rewritten=''
+  each_line declare_directive "$directives"
 
   if [ -n "$config" ]; then
-    running=$(cli --no-raw "$config" GET '*' </dev/null | as_settings)
-    has_entry "$running" setting:maxmemory || again "its settings could not be read"
+    running=$settings
   elif may_have_run 'config|set'; then
     failed "another user has changed settings that this one may not read"
   else
     running=$(printf '%s\n' "$declared" | lines_like 'setting:*')
   fi
   started=$running are_settings_changed=''
-  if may_have_run 'config|set'; then
+  if [ -n "$has_started_rewritten" ]; then
+    are_settings_changed=yes started=''
+  elif may_have_run 'config|set'; then
     are_settings_changed=yes
     started=$(cat "$state.start" 2>/dev/null) || started=
   fi
 
   users=$(cli ACL LIST </dev/null) || again "its users could not be read"
-  users=$(printf '%s\n' "$users" | as_users)
-  are_users_changed=
+  users=$(each_line print_user "$users")
+  are_users_changed=$has_started_rewritten
   if may_have_run 'acl|setuser' 'acl|deluser'; then
     [ -n "$users" ] || failed "its users could not be read"
     are_users_changed=yes
@@ -141,18 +162,33 @@ print_filed() (
   print_declarations | cli >/dev/null
   # appendonly would start a child process.
   look_up "setting:appendonly \"no\"$newline$declared" setting:appendonly
-  cli --no-raw CONFIG GET '*' </dev/null | as_settings | while read -r entry value; do
+  read_settings CONFIG || exit
+  printf '%s\n' "$settings" | while read -r entry value; do
     if [ "$entry" = setting:appendonly ]; then value=$found; fi
     printf '%s\n' "$entry $value"
   done
-  listing=$(printf '%s\n' "CONFIG SET requirepass \"$(escaped "$password")\"" 'ACL LIST' 'SHUTDOWN NOSAVE' | cli | as_users)
-  printf '%s\n' "$listing" | while read -r entry value; do
+  listing=$(printf '%s\n' "CONFIG SET requirepass \"$(escaped "$password")\"" 'ACL LIST' 'SHUTDOWN NOSAVE' | cli)
+  each_line print_user "$listing" | while read -r entry value; do
     case $entry in
       user:declared-*) printf '%s\n' "user:${entry#*-} $value" ;;
       user:default) has_entry "$declared" "$entry" || printf '%s\n' "$entry $value" ;;
     esac
   done
 )
+# Like `choose_expected`, without a second server: a value counts as changed unless a file has the same.
+estimate_expected() {
+  expected="$1 unknown"
+  has_entry "$declared" "$1" || return 0
+  look_up "$declared" "$1"
+  amount=${found#\"} && amount=${amount%[kKmMgG][bB]\"}
+  case $amount:$found in
+    0* | :* | *[!0-9]*:*) ;;
+    *[kK]?\") found=\"$((amount << 10))\" ;;
+    *[mM]?\") found=\"$((amount << 20))\" ;;
+    *[gG]?\") found=\"$((amount << 30))\" ;;
+  esac
+  expected="$1 $found"
+}
 # Sets $expected to the table in which the entry $1 with the value $2 has the value of the next start.
 choose_expected() {
   case $1 in
@@ -162,6 +198,10 @@ choose_expected() {
       if has_line "$started" "$1 $2"; then return; fi
       if [ -n "$started" ] && ! has_entry "$on_volume" "$1"; then return; fi ;;
   esac
+  if [ -n "${estimates_places-}" ]; then
+    estimate_expected "$1"
+    return
+  fi
   if [ -z "$filed" ]; then
     filed=$(print_filed) || filed=
     has_entry "$filed" setting:maxmemory || failed "its configuration files could not be evaluated"

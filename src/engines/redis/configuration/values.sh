@@ -16,14 +16,6 @@ print_records() {
     printf '%s\n' "$wanted $place $found"
   done
 }
-# Sets $keys to the number of keys in all databases.
-count_keys() {
-  keyspace=$(cli INFO keyspace </dev/null) || again "the server does not respond"
-  keys=0
-  for counts in $keyspace; do
-    case $counts in db*:keys=*) counts=${counts#*=} && keys=$((keys + ${counts%%,*})) ;; esac
-  done
-}
 # Replaces the file $1 by the text $2.
 write_file() {
   { printf '%s\n' "$2" >"$1.new" && sync "$1.new" && mv "$1.new" "$1"; } || failed "cannot write $1"

@@ -59,6 +59,7 @@ pub(super) fn promotion(failover: &Failover<'_>) -> Promotion<FailoverDetails> {
             unreplicated: Unreplicated::of(failover.data_loss()),
             redirect: Redirect::ByFailoverManager,
             rejoin: Some(Rejoin::ByFailoverManager(pod_replicates_from(from, to))),
+            verify: None,
         },
         ..failover.base_promotion()
     }

@@ -4,7 +4,7 @@ use super::Switchover;
 use crate::engine::MemberServer;
 use crate::engines::redis::server::{ConnectedReplica, Server};
 use crate::engines::redis::topology::{ProbedPod, ProbedPods};
-use crate::model::{ContainerName, Known, Objection, Rule, Workload};
+use crate::model::{ContainerName, Known, Objection, Rule, Workload, mount_containing};
 use crate::phrase::{Text, agree, bytes, count, few, text};
 
 /// The `FAILOVER` command exists since 6.2.0. Scripts obey `min-replicas-to-write`, the fence with
@@ -311,13 +311,7 @@ pub(in crate::engines::redis) fn is_on_pvc(
     let mounts = container
         .map(|container| container.mounts.as_slice())
         .unwrap_or_default();
-    let contains_file = |path: &str| {
-        let rest = file.strip_prefix(path.trim_end_matches('/'));
-        rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
-    };
-    let containing = mounts.iter().filter(|(_, path)| contains_file(path));
-    let closest = containing.max_by_key(|(_, path)| path.len());
-    closest.is_some_and(|(volume, _)| workload.has_claim_for(volume))
+    mount_containing(mounts, file).is_some_and(|(volume, _)| workload.has_claim_for(volume))
 }
 
 /// Returns the notes of the plan.

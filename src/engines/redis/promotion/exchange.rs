@@ -2,9 +2,9 @@
 //! the master starts with those files.
 //!
 //! ```text
-//! before   the candidate writes an append-only file, if the master may read one
+//! before   the candidate writes each kind of file that the master may read
 //! fence    the master refuses writes until the replicas have all; the candidate saves a snapshot,
-//!          if the master may read one
+//!          if the master needs one
 //! promote  a configuration file on the candidate's volume no longer names a master
 //! after    the replicas find the master under its old name, and resync by themselves
 //! ```
@@ -21,12 +21,18 @@ use crate::engine::promotion::wait_until;
 use crate::engine::{
     ExchangeDetails, FailoverByExchangeDetails, MemberServer, Promotion, PromotionRequest, Takeover,
 };
-use crate::engines::redis::persistence::{prepare_files, save_snapshot, write_missing_aof};
+use crate::engines::redis::persistence::{
+    ModeChange, Spare, check_keys, drop_spare, mode_change, new_path_risk, prepare_files,
+    save_at_shutdown, save_snapshot, write_missing_aof, write_snapshot, write_spare_aof,
+};
 use crate::engines::redis::server::{NextStart, Server};
 use crate::engines::redis::{consumers, operations};
 use crate::model::{Known, Objection, Rule};
 use crate::phrase::text;
 use crate::plan::{AppliedWhen, Effect, Reversal, Step, Summary, Undo};
+
+/// A low estimate of the speed at which a server saves a snapshot.
+const SAVED_BYTES_PER_SECOND: u64 = 10 << 20;
 
 pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion<ExchangeDetails> {
     let request = switchover.request;
@@ -36,26 +42,16 @@ pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion<ExchangeDetai
     let candidate = switchover.candidate;
     let mut objections = eligibility::check_replication(switchover);
     objections.extend(check_files(request, candidate).or_else(|| check_alike(switchover)));
+    objections.extend(check_next_path(switchover));
 
-    // The master starts with its own template, but with the configuration on the candidate's
-    // volume.
-    let mut needs_aof = may_load_aof(master);
-    let mut needs_snapshot = may_load_snapshot(master);
-    if has_config_on_volume(request, from, candidate) {
-        needs_aof |= may_load_aof(candidate);
-        needs_snapshot |= may_load_snapshot(candidate);
-    }
-
+    let files = Files::of(switchover);
     let replicas = switchover.replicas().map(|(member, _)| member);
     let mut before = test_logins(switchover, replicas, from);
-    before.push(prepare_files(to, candidate, needs_aof));
+    before.extend(files.before);
+    let mut after = follow(request);
+    after.extend(check_keys(from, master, files.spare));
     let mut fence = vec![stop_writes(switchover)];
-    if needs_snapshot {
-        fence.push(save_snapshot(to));
-    }
-    if needs_aof {
-        fence.extend(write_missing_aof(to, candidate));
-    }
+    fence.extend(files.in_pause);
     if has_config_on_volume(request, from, master) {
         fence.push(configure_as_replica(from, candidate));
     }
@@ -90,7 +86,7 @@ pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion<ExchangeDetai
             stopped_when: Vec::new(),
             takeover: takeover(request, candidate),
         },
-        after: follow(request),
+        after,
         ..Promotion::default()
     }
 }
@@ -114,18 +110,102 @@ pub(super) fn failover(failover: &Failover<'_>) -> Promotion<FailoverByExchangeD
         details: FailoverByExchangeDetails {
             unreplicated: failover.unreplicated(),
             takeover: takeover(request, failover.candidate),
+            verify: None,
         },
         after: follow(request),
         ..failover.base_promotion()
     })
 }
 
-fn may_load_aof(server: &Server) -> bool {
-    server.has_aof || server.next_start != NextStart::Same
+/// The steps with which the candidate writes the files for the start of the master.
+struct Files {
+    before: Vec<Step>,
+    in_pause: Vec<Step>,
+    spare: Spare,
 }
 
-fn may_load_snapshot(server: &Server) -> bool {
-    !server.has_aof || server.next_start != NextStart::Same
+impl Files {
+    fn of(switchover: &Switchover<'_>) -> Self {
+        let request = switchover.request;
+        let to = &request.candidate;
+        let master = switchover.primary;
+        let candidate = switchover.candidate;
+        let change_of = |member: &MemberServer| match switchover.probed_pod(member) {
+            Some(probed) => mode_change(request.workload, probed, switchover.probed_pods),
+            None => ModeChange::Likely,
+        };
+
+        // The master starts with its own template, but with the configuration on the candidate's
+        // volume.
+        let mut change = change_of(switchover.from);
+        if has_config_on_volume(request, switchover.from, candidate) {
+            change = change.max(change_of(to));
+            if candidate.has_aof != master.has_aof {
+                change = ModeChange::Likely;
+            }
+        }
+        let may_change = change != ModeChange::NoSign;
+        let mut files = Self {
+            before: vec![prepare_files(to, candidate, master.has_aof)],
+            in_pause: Vec::new(),
+            spare: Spare::Current,
+        };
+
+        if !master.has_aof || (may_change && !can_save_at_shutdown(switchover)) {
+            files.in_pause.push(save_snapshot(to));
+        } else if may_change {
+            files.before.push(Step {
+                undo: drop_spare(to),
+                ..write_snapshot(to, change.need())
+            });
+            let undo = Undo::NotNeeded {
+                why: "the undo of the snapshot restores the save points".to_owned(),
+            };
+            files.before.push(Step {
+                undo,
+                ..save_at_shutdown(to)
+            });
+        } else if !master.has_save_points || !candidate.has_save_points {
+            files.spare = Spare::Older;
+        }
+
+        if master.has_aof || may_change {
+            files.in_pause.extend(write_missing_aof(to, candidate));
+        }
+        if !master.has_aof && !candidate.has_aof {
+            let is_cache = master.persists == Known::Value(false);
+            if may_change || !is_cache {
+                files.before.push(write_spare_aof(to, change.need()));
+            }
+            if !may_change && (is_cache || !candidate.has_config) {
+                files.spare = Spare::Older;
+            }
+        }
+        files
+    }
+}
+
+/// Whether the candidate can save a snapshot before the kubelet kills it.
+fn can_save_at_shutdown(switchover: &Switchover<'_>) -> bool {
+    let candidate = switchover.candidate;
+    let limit = u64::from(switchover.request.workload.grace_seconds()) * SAVED_BYTES_PER_SECOND;
+    candidate.has_config && candidate.memory_used.is_some_and(|used| used <= limit)
+}
+
+fn check_next_path(switchover: &Switchover<'_>) -> Option<Objection> {
+    let from = switchover.from;
+    // An unknown path is an objection already.
+    switchover.primary.snapshot.value()?;
+    let reason = if switchover.primary.next_start == NextStart::Unknown {
+        format!(
+            "the configuration file of {} has another dir or dbfilename than its server",
+            from.pod.name
+        )
+    } else {
+        new_path_risk(switchover.probed_pod(from)?, switchover.probed_pods)?
+    };
+    let fix = "give its next start the dir and dbfilename of the running server";
+    Some(Rule::EmptyPrimary.permanent(reason).fix(fix))
 }
 
 fn check_files(request: &PromotionRequest<'_>, candidate: &Server) -> Option<Objection> {

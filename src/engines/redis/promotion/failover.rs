@@ -227,6 +227,7 @@ impl Failover<'_> {
                 unreplicated: self.unreplicated(),
                 redirect: Redirect::BeforePromotion,
                 rejoin: Some(rejoin),
+                verify: None,
             },
             ..self.base_promotion()
         }

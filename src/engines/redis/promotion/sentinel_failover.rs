@@ -82,6 +82,7 @@ pub(super) fn promotion(failover: &Failover<'_>) -> Promotion<FailoverDetails> {
                 failover.failed_primary.pod.as_str(),
                 to,
             ))),
+            verify: None,
         },
         ..failover.base_promotion()
     }

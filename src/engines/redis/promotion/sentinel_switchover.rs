@@ -242,14 +242,18 @@ fn check_sentinels(switchover: &Switchover<'_>) -> Vec<Objection> {
 }
 
 /// A sentinel changes a role in one transaction with `CONFIG REWRITE`, which fails as a whole.
+/// The only fence without `CONFIG` is `CLIENT PAUSE`, which makes sentinels start their own
+/// failover.
 fn check_has_config(name: &str, server: &Server) -> Option<Objection> {
     if server.has_config {
         return None;
     }
     let objection = Rule::Settings
         .permanent(format!("CONFIG is disabled on {name}"))
-        .requirement(
-            "sentinels need CONFIG to change a role: `rename-command` must leave it a name",
+        .requirement("sentinels need CONFIG to change a role, also in an automatic failover")
+        .fix(
+            "give it a secret name with `rename-command CONFIG NAME` on the servers and `SENTINEL \
+             SET MASTER rename-command CONFIG NAME` on the sentinels, and restart the servers",
         );
     Some(objection)
 }

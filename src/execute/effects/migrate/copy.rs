@@ -1,65 +1,30 @@
 //! Copies volumes: installs the two movers, runs one pass after another, and decides when the rest
 //! is small enough.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use kubectl_stateful_mover::event::{Event, FaultKind, Outcome};
-use kubectl_stateful_mover::key::KeyPair;
-use kubectl_stateful_mover::request::{
-    Extent, ManifestRequest, PassKind, ReceiveRequest, STREAMS, SendRequest, VERSION, WRITE_SECONDS,
-};
-use serde::Serialize;
-
-use tokio::sync::oneshot;
+use kubectl_stateful_mover::request::{Extent, ManifestRequest, PassKind, VERSION, WRITE_SECONDS};
 use tokio::time::Instant;
 
 use super::owners::take_ownership;
-use super::pods::{Side, VOLUMES_DIR, WORK_DIR};
+use super::pods::{Side, VOLUMES_DIR};
 use super::{FinalCopy, Migration};
-use crate::cluster::{ClusterError, ExecRequest, Stopwatch};
+use crate::cluster::Stopwatch;
 use crate::execute::SendError;
+use crate::execute::effects::mover::{Mover, Session, SessionError, Transfer};
 use crate::execute::effects::{network_policies, statefulset};
-use crate::model::{Answer, Measure, PodName, Probe};
-use crate::phrase::{Quote, bytes, list, text};
+use crate::model::{Measure, PodName};
+use crate::phrase::{list, text};
 use crate::plan::RelocatedClaim;
-
-/// Timeout for installing the mover in a pod.
-const INSTALL_TIMEOUT: Duration = Duration::from_secs(120);
-
-/// How long the receiver waits for the sender, in seconds.
-const SENDER_SECONDS: u32 = 30;
-
-/// How long to wait for the error of the other mover after one has failed.
-const PEER_ERROR_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Estimated downtime in addition to the last pass: stop, bind the new volumes, start.
 const FIXED_DOWNTIME: Duration = Duration::from_secs(10);
 
 /// A pass that takes more than this share of an earlier one counts as not shorter.
 const CONVERGENCE_RATIO: f64 = 0.9;
-
-/// One job of the two movers on one volume.
-#[derive(Clone, Copy)]
-struct Session<'a> {
-    /// The command of the mover: `send` or `verify`.
-    work: &'a str,
-    pass: PassKind,
-    verify: Extent,
-    /// The label in the progress line.
-    description: &'a str,
-}
-
-impl Session<'_> {
-    /// Copies while the member is running.
-    const LIVE: Self = Self {
-        work: "send",
-        pass: PassKind::Live,
-        verify: Extent::Unverified,
-        description: "",
-    };
-}
 
 /// The copy of the volumes of one member.
 pub(in crate::execute) struct VolumeCopy<'a> {
@@ -224,7 +189,6 @@ impl VolumeCopy<'_> {
         &self,
         relocated: &RelocatedClaim,
     ) -> Result<Option<String>, SessionError> {
-        let [reader, _] = &self.programs;
         let root = PathBuf::from(format!("{VOLUMES_DIR}/{}", relocated.template));
         let request = ManifestRequest {
             version: VERSION.to_owned(),
@@ -236,72 +200,32 @@ impl VolumeCopy<'_> {
                 found = Some(fingerprint.clone());
             }
         };
-        self.run(Side::Reader, reader, "manifest", &request, on_event)
+        self.mover(Side::Reader)
+            .run("manifest", &request, on_event)
             .await?;
         Ok(found)
     }
 
     async fn install_movers(&self) -> Result<(), SendError> {
-        for (side, program) in [Side::Reader, Side::Writer].into_iter().zip(&self.programs) {
-            let pod = PodName(side.pod(self.migration.relocation));
-            let file = mover_path(program);
-            let namespace = &self.migration.workload.namespace;
-            let stop_and_test = format!("{}; test -x {file}", stop_movers_script(WORK_DIR));
-            let cluster = self.migration.cluster;
-            let tested = cluster
-                .exec(
-                    namespace,
-                    &pod,
-                    &self.shell(&stop_and_test),
-                    INSTALL_TIMEOUT,
-                )
-                .await;
-            if let Answer::Ended { exit_code: 0, .. } = tested {
-                continue;
-            }
-
-            (self.on_progress)(format!("installing the mover in {pod}"), None);
-            // A lost connection looks like the end of the input.
-            let size = program.len();
-            let install_script = format!(
-                "new={file}.$$; head -c {size} >$new && [ $(wc -c <$new) -eq {size} ] && chmod 755 \
-                 $new && mv $new {file}"
-            );
-            let install = self.shell(&install_script);
-            let command = ExecRequest::probe(namespace, &pod, &install);
-            match cluster
-                .exec_with_input(&command, program, INSTALL_TIMEOUT)
-                .await
-            {
-                Answer::Ended { exit_code: 0, .. } => {}
-                Answer::Ended {
-                    exit_code, stderr, ..
-                } => {
-                    let why = Quote::new(stderr.lines().next().unwrap_or_default());
-                    return Err(SendError::Refused(text!(
-                        "cannot install the mover in {pod} ({exit_code}: {why}): its image needs \
-                         `sh`, `head`, `wc`, `chmod` and `mv`; pass another one with --helper-image"
-                    )));
-                }
-                Answer::Failed(why) => {
-                    return Err(SendError::OutcomeUnknown(text!(
-                        "cannot install the mover in {pod}: {why}"
-                    )));
-                }
-            }
+        for side in [Side::Reader, Side::Writer] {
+            self.mover(side).install("--helper-image").await?;
         }
         Ok(())
     }
 
-    fn shell(&self, script: &str) -> Probe {
-        self.command(["sh", "-c", script].map(str::to_owned).to_vec())
-    }
-
-    fn command(&self, argv: Vec<String>) -> Probe {
-        Probe {
-            id: "mover",
-            container: self.migration.relocation.container.clone(),
-            argv,
+    fn mover(&self, side: Side) -> Mover<'_> {
+        let [reader, writer] = &self.programs;
+        let relocation = self.migration.relocation;
+        Mover {
+            cluster: self.migration.cluster,
+            namespace: &self.migration.workload.namespace,
+            pod: PodName(side.pod(relocation)),
+            container: &relocation.container,
+            program: match side {
+                Side::Reader => reader,
+                Side::Writer => writer,
+            },
+            on_progress: self.on_progress,
         }
     }
 
@@ -339,16 +263,6 @@ impl VolumeCopy<'_> {
         relocated: &RelocatedClaim,
         session: Session<'_>,
     ) -> Result<Outcome, SessionError> {
-        let Session {
-            work,
-            pass,
-            verify,
-            description,
-        } = session;
-        let [reader, writer] = &self.programs;
-        let keys = || KeyPair::generate().map_err(|error| SessionError::Lost(error.to_string()));
-        let sender_keys = keys()?;
-        let receiver_keys = keys()?;
         let root = PathBuf::from(format!("{VOLUMES_DIR}/{}", relocated.template));
         let (sender, address) =
             tokio::try_join!(self.address_of(Side::Reader), self.address_of(Side::Writer))?;
@@ -356,107 +270,20 @@ impl VolumeCopy<'_> {
             .await
             .map_err(SessionError::Cluster)?;
 
-        let receive = ReceiveRequest {
-            version: VERSION.to_owned(),
-            root: root.clone(),
-            key: receiver_keys.private,
-            peer: sender_keys.public,
-            listen: None,
-            sender: Some(sender),
-            wait_seconds: SENDER_SECONDS,
+        let transfer = Transfer {
+            session,
+            claim: &relocated.claim.name,
+            source: root.clone(),
+            target: root,
+            sender_address: sender,
+            receiver_address: address,
+            index: &relocated.template,
             take_ownership: take_ownership(&set),
+            bytes_per_second: self.migration.relocation.bytes_per_second,
         };
-        let (port_sender, port) = oneshot::channel();
-        let mut port_sender = Some(port_sender);
-        let receiving = self.run(Side::Writer, writer, "receive", &receive, |event| {
-            if let (Event::Listening { port, .. }, Some(sender)) = (event, port_sender.take()) {
-                // The sender is gone if it has failed.
-                let _ = sender.send(*port);
-            }
-        });
-
-        let sending = async {
-            let port = port.await.map_err(|_| {
-                SessionError::Lost("the mover on the target node did not start".to_owned())
-            })?;
-            let send = SendRequest {
-                version: VERSION.to_owned(),
-                root,
-                key: sender_keys.private,
-                peer: receiver_keys.public,
-                connect: SocketAddr::new(address, port),
-                index: PathBuf::from(format!("{WORK_DIR}/{}.index", relocated.template)),
-                pass,
-                verify,
-                streams: STREAMS,
-                write_seconds: WRITE_SECONDS,
-                bytes_per_second: self.migration.relocation.bytes_per_second,
-            };
-            let mut outcome = None;
-            self.run(Side::Reader, reader, work, &send, |event| match event {
-                Event::Progress {
-                    bytes,
-                    bytes_total,
-                    bytes_per_second,
-                    ..
-                } => {
-                    self.report(
-                        description,
-                        &relocated.claim.name,
-                        *bytes,
-                        *bytes_total,
-                        *bytes_per_second,
-                    );
-                }
-                Event::Done(done) => outcome = Some(done.clone()),
-                Event::Listening { .. }
-                | Event::Running
-                | Event::Scanned { .. }
-                | Event::Received { .. }
-                | Event::Manifest { .. }
-                | Event::Failed { .. } => {}
-            })
-            .await?;
-            outcome.ok_or_else(|| {
-                SessionError::Lost("the mover on the source node ended without a result".to_owned())
-            })
-        };
-
-        tokio::pin!(receiving, sending);
-        tokio::select! {
-            of_sender = &mut sending => {
-                let outcome = of_sender?;
-                receiving.await?;
-                Ok(outcome)
-            }
-            received = &mut receiving => {
-                let of_sender = tokio::time::timeout(PEER_ERROR_TIMEOUT, sending).await;
-                match (received, of_sender) {
-                    (Ok(()), Ok(outcome)) => outcome,
-                    (Err(_), Ok(Err(failed))) | (Err(failed), _) => Err(failed),
-                    (Ok(()), Err(_)) => Err(SessionError::Lost(
-                        "the mover on the source node does not exit".to_owned(),
-                    )),
-                }
-            }
-        }
-    }
-
-    /// Reports how many bytes of a PVC are copied, of how many, and how many in a second.
-    fn report(&self, description: &str, claim: &str, done: u64, total: u64, rate: u64) {
-        let text = format!(
-            "{description}: {} of {} of {claim}, {}/s",
-            bytes(done),
-            bytes(total),
-            bytes(rate)
-        );
-        (self.on_progress)(
-            text,
-            Some(Measure {
-                remaining: total.saturating_sub(done),
-                total: Some(total),
-            }),
-        );
+        self.mover(Side::Reader)
+            .send_to(&self.mover(Side::Writer), &transfer)
+            .await
     }
 
     async fn address_of(&self, side: Side) -> Result<IpAddr, SessionError> {
@@ -472,123 +299,5 @@ impl VolumeCopy<'_> {
             .as_ref()
             .and_then(|status| status.pod_ip.as_ref()?.parse().ok());
         ip.ok_or_else(|| SessionError::Lost(format!("{name} has no IP address")))
-    }
-
-    /// Runs one mover until it exits.
-    async fn run(
-        &self,
-        side: Side,
-        program: &[u8],
-        work: &str,
-        request: &impl Serialize,
-        mut on_line: impl FnMut(&Event),
-    ) -> Result<(), SessionError> {
-        let pod = PodName(side.pod(self.migration.relocation));
-        let request = serde_json::to_string(request)
-            .map_err(|error| SessionError::Lost(error.to_string()))?
-            + "\n";
-        let probe = self.command(vec![mover_path(program), work.to_owned()]);
-        let command = ExecRequest::probe(&self.migration.workload.namespace, &pod, &probe);
-
-        let mut failed = None;
-        let mut unparsed = None;
-        let ended = self
-            .migration
-            .cluster
-            .exec_streaming(
-                &command,
-                request.as_bytes(),
-                |line| match serde_json::from_str(line) {
-                    Ok(Event::Failed { kind, message }) => {
-                        let message = Quote::from(message).unmarked().to_owned();
-                        failed = Some(SessionError::Mover(kind, message));
-                    }
-                    Ok(event) => on_line(&event),
-                    Err(_) => unparsed = Some(line.to_owned()),
-                },
-            )
-            .await;
-
-        match (ended, failed, unparsed) {
-            (_, Some(failed), _) => Err(failed),
-            (Ok(0), None, None) => Ok(()),
-            (Ok(_), None, Some(line)) => Err(SessionError::Lost(format!(
-                "unexpected output of the mover in {pod}: \"{line}\""
-            ))),
-            (Ok(code), None, None) => Err(SessionError::Lost(format!(
-                "the mover in {pod} exited with code {code}"
-            ))),
-            (Err(why), None, _) => Err(SessionError::Lost(format!("the mover in {pod}: {why}"))),
-        }
-    }
-}
-
-/// Kills the movers that were started from a directory. The mover of a client that has died still
-/// writes, and keeps the volume locked.
-pub(super) fn stop_movers_script(directory: &str) -> String {
-    format!(
-        "for p in /proc/[0-9]*; do for m in {directory}/mover-*; do if [ $p/exe -ef $m ]; then \
-         kill -KILL ${{p#/proc/}}; fi; done; done"
-    )
-}
-
-/// The path of the mover in a pod. It contains the version, so a newer mover never runs an older
-/// file.
-fn mover_path(program: &[u8]) -> String {
-    format!("{WORK_DIR}/mover-{VERSION}-{}", program.len())
-}
-
-/// Why a job failed.
-enum SessionError {
-    /// A mover reported the error.
-    Mover(FaultKind, String),
-    /// A request to the cluster failed.
-    Cluster(ClusterError),
-    /// The result is unknown: no mover reported an error.
-    Lost(String),
-}
-
-impl From<SessionError> for SendError {
-    fn from(failed: SessionError) -> Self {
-        match failed {
-            SessionError::Cluster(error) => error.into(),
-            SessionError::Mover(FaultKind::Changing, why) => Self::Refused(text!(
-                "something still writes to the volume after its pod has ended: {why}"
-            )),
-            SessionError::Lost(why)
-            | SessionError::Mover(
-                FaultKind::Busy | FaultKind::Connection | FaultKind::Protocol | FaultKind::Io,
-                why,
-            ) => Self::OutcomeUnknown(why.into()),
-            SessionError::Mover(
-                FaultKind::Request
-                | FaultKind::Version
-                | FaultKind::NoSpace
-                | FaultKind::Permission
-                | FaultKind::Unsupported
-                | FaultKind::Unreadable
-                | FaultKind::Mismatch,
-                why,
-            ) => Self::Refused(why.into()),
-        }
-    }
-}
-
-#[cfg(all(test, target_os = "linux"))]
-mod tests {
-    #[test]
-    fn a_mover_that_still_runs_is_killed() {
-        let directory = tempfile::tempdir().unwrap();
-        let script = format!(
-            "set -e; cp $(command -v sleep) mover-1; ./mover-1 5 & until [ /proc/$!/exe -ef \
-             mover-1 ]; do kill -0 $!; done; {}; wait $!",
-            super::stop_movers_script(".")
-        );
-        let output = std::process::Command::new("sh")
-            .args(["-c", &script])
-            .current_dir(&directory)
-            .output()
-            .unwrap();
-        assert_eq!(output.status.code(), Some(128 + 9), "{output:?}");
     }
 }

@@ -25,9 +25,11 @@ pub(in crate::execute) use copy::VolumeCopy;
 pub(in crate::execute) use nodes::toleration;
 pub(in crate::execute) use owners::sub_path_note;
 pub(in crate::execute) use pods::Side;
+pub(super) use pods::{IDLE, VOLUMES_DIR, WORK_DIR, security_contexts};
 pub(in crate::execute) use retained::delete_volume;
 use swap::Direction;
 pub(in crate::execute) use swap::FinalCopy;
+pub(super) use volumes::POLICY_ANNOTATION;
 
 /// A migration and the run that it belongs to.
 #[derive(Clone, Copy)]

@@ -6,10 +6,10 @@ use k8s_openapi::api::core::v1::Pod;
 use serde_json::{Value, json};
 
 use super::Migration;
-use super::copy::stop_movers_script;
 use super::pods::{Blueprint, Relabelling, Side, VOLUMES_DIR, WORK_DIR};
 use super::volumes::{COPIED_ANNOTATION, STATIC_ANNOTATION};
 use crate::cluster::{ClusterError, Pv, Stored};
+use crate::execute::effects::mover::stop_movers_script;
 use crate::execute::effects::{StageProgress, labels, statefulset};
 use crate::model::{Answer, PodName, Probe, Script};
 use crate::phrase::{Quote, few, name_or_quote, text};

@@ -24,7 +24,7 @@ pub(super) const COPIED_ANNOTATION: &str = "kubectl-stateful.io/copied";
 pub(super) const STATIC_ANNOTATION: &str = "kubectl-stateful.io/static-reclaim-policy";
 
 /// The annotation of an old or a new PV with the reclaim policy that a run has replaced.
-pub(super) const POLICY_ANNOTATION: &str = "kubectl-stateful.io/reclaim-policy";
+pub(in crate::execute) const POLICY_ANNOTATION: &str = "kubectl-stateful.io/reclaim-policy";
 
 impl Migration<'_> {
     /// Changes a PV, if it has not changed since it was read.

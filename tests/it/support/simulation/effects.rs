@@ -162,9 +162,10 @@ impl World {
             },
             Effect::Release { member, .. } => self.release(number(member.as_str())),
             Effect::Wait { .. } => {}
-            Effect::Rebind(_) | Effect::Poolers { .. } => {
+            Effect::Rebind(_) | Effect::Adopt(_) | Effect::Poolers { .. } => {
                 unreachable!("only the live tests exchange volumes, and have poolers")
             }
+            Effect::Debug { .. } => unreachable!("only the scenes have a shell"),
             Effect::HoldRollout { .. }
             | Effect::SetTemplate { .. }
             | Effect::Resize(_)

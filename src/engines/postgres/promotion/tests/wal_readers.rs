@@ -3,9 +3,12 @@
 use serde_json::{Value, json};
 
 use super::{LOSS_OUTPUT, METHODS, Scene, member_server, step_descriptions, without_primary};
-use crate::engine::{MemberServer, PlanPromotion, Promotion, SwitchoverDetails, SwitchoverPath};
-use crate::engines::postgres::{read_pods, slots, wal_readers};
-use crate::model::{Known, Verdict};
+use crate::engine::{
+    MemberServer, PlanPromotion, Promotion, RepairRequest, SwitchoverDetails, SwitchoverPath,
+};
+use crate::engines::postgres::promotion::repair;
+use crate::engines::postgres::{complete_patroni_switchover, read_pods, slots};
+use crate::model::{Known, Verdict, Workload};
 
 fn with_slot(mut scene: Scene, server: usize, slot: Value) -> Scene {
     scene.0[server]["slots"].as_array_mut().unwrap().push(slot);
@@ -99,7 +102,7 @@ fn a_consumer_behind_the_candidate_is_awaited_if_active_and_otherwise_refused() 
 #[test]
 fn patroni_keeps_only_the_slots_that_it_has_copied() {
     let method: PlanPromotion<MemberServer, SwitchoverDetails> = |answers, request, from| {
-        wal_readers::in_patroni_switchover(answers, request, from, Promotion::default())
+        complete_patroni_switchover(answers, request, from, Promotion::default())
     };
     let scene = with_slot(Scene::new(), 0, physical("barman", true, "0/5000000"));
     assert_eq!(
@@ -187,4 +190,22 @@ fn a_switchover_checks_that_the_new_primary_archives() {
     let scene = with_archive(Scene::new(), false);
     let steps = step_descriptions(&plan(&scene, METHODS.switchover, None));
     assert!(steps.contains(&"check that db-1 archives its WAL".to_owned()));
+}
+
+#[test]
+fn a_repair_that_promotes_keeps_the_archive_complete() {
+    let mut scene = with_archive(without_primary(), false);
+    scene.0[0] = scene.0[2].clone();
+    let workload = Workload::default();
+    let request = RepairRequest {
+        workload: &workload,
+        primary: member_server("db-1"),
+        replicas: vec![member_server("db-0"), member_server("db-2")],
+        fenced: None,
+        has_leftovers: false,
+    };
+    let planned = scene.with_answers(|answers| repair(answers, &request));
+    let steps = step_descriptions(&planned.unwrap());
+    assert!(steps.contains(&"archive the remaining WAL of db-0 through db-1".to_owned()));
+    assert_eq!(steps.last().unwrap(), "check that db-1 archives its WAL");
 }

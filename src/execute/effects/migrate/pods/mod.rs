@@ -14,10 +14,10 @@ use crate::plan::{Relocation, RunId};
 use crate::wire::parse_bytes;
 
 /// The directory for the mover and its index.
-pub(super) const WORK_DIR: &str = "/kubectl-stateful/work";
+pub(in crate::execute::effects) const WORK_DIR: &str = "/kubectl-stateful/work";
 
 /// The directory with the volumes, each mounted under the name of its volumeClaimTemplate.
-pub(super) const VOLUMES_DIR: &str = "/kubectl-stateful/volumes";
+pub(in crate::execute::effects) const VOLUMES_DIR: &str = "/kubectl-stateful/volumes";
 
 /// The capabilities that `root` needs to copy owners, modes and attributes. The Pod Security
 /// Standard `baseline` allows all of them.
@@ -32,7 +32,8 @@ const CAPABILITIES: &[&str] = &[
 ];
 
 /// Idles until SIGTERM: the mover is started with exec.
-const IDLE: [&str; 3] = ["sh", "-c", "trap 'exit 0' TERM; read -r line"];
+pub(in crate::execute::effects) const IDLE: [&str; 3] =
+    ["sh", "-c", "trap 'exit 0' TERM; read -r line"];
 
 /// The memory that the reader requests, in bytes.
 const READER_MEMORY: u64 = 64 << 20;
@@ -363,7 +364,11 @@ pub(super) fn runs_as_member(spec: &Value, database: &Value) -> bool {
 /// of the member if its pod has `runAsNonRoot`. The reader has no `fsGroup`, because the
 /// kubelet would change the group of all files under the running member.
 /// <https://kubernetes.io/docs/tasks/configure-pod-container/security-context/>
-fn security_contexts(spec: &Value, database: &Value, side: Side) -> (Value, Value) {
+pub(in crate::execute::effects) fn security_contexts(
+    spec: &Value,
+    database: &Value,
+    side: Side,
+) -> (Value, Value) {
     let mut pod = security_context(spec);
     let mut container = security_context(database);
     let as_member = runs_as_member(spec, database);

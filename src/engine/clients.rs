@@ -1,0 +1,236 @@
+//! What a client finds on a member that serves, and the commands that cure its troubles.
+//!
+//! Only `status` and `report` run this probe. It prints these lines:
+//!
+//! ```text
+//! listens|loopback PORT
+//! rejected|tried USER VERSION SESSIONS
+//! standalone
+//! read-only SETTING [DATABASE]
+//! memory USED LIMIT adjustable|fixed
+//! transaction-age NUMBER
+//! collation DATABASE RECORDED ACTUAL
+//! ```
+
+use super::Engine;
+use super::script::{console_argv, probe_argv};
+use crate::model::{Answer, ContainerName, Pod, Probe, ProbeOutput, Workload};
+
+const ID: &str = "clients";
+
+/// The answer of a probe that has not ended. `clients.sh` tries no login after that.
+pub(crate) const UNTESTED: &str = "untested";
+
+/// The repair that gives a user, by default the superuser, the password that the pod has.
+pub(crate) const RESET_PASSWORD: &str = "reset-password";
+
+/// The owner of a pod chooses its output, and most lines make a finding.
+const MAX_LINES: usize = 200;
+
+/// An engine's part in this. Each script is a list of files.
+pub(crate) struct Clients {
+    /// Follows `clients.sh`. Empty if only the ports are known.
+    pub(crate) probe: &'static [&'static str],
+    /// Scripts that `exec` runs by their name. As commands, they would be too long to read.
+    pub(crate) repairs: &'static [(&'static str, &'static [&'static str])],
+    /// [`RESET_PASSWORD`] for `debug`, which needs no login.
+    pub(crate) reset_while_stopped: Option<&'static [&'static str]>,
+    pub(crate) cure: fn(Trouble<'_>) -> Option<Cure>,
+}
+
+impl Clients {
+    pub(crate) const PORTS_ONLY: Self = Self {
+        probe: &[],
+        repairs: &[],
+        reset_while_stopped: None,
+        cure: |_| None,
+    };
+}
+
+/// A state of a running server that a command of its engine may end.
+#[derive(Clone, Copy, Debug)]
+pub enum Trouble<'a> {
+    ReadOnly {
+        setting: &'a str,
+        database: Option<&'a str>,
+    },
+    NoConnections {
+        limit: u32,
+    },
+    NoMemory {
+        new_limit_bytes: u64,
+    },
+    SaveFailed,
+    RewriteFailed,
+    Wraparound,
+    Collation,
+}
+
+/// A command for `exec`.
+pub(crate) struct Cure {
+    /// In the imperative, with its condition and its price.
+    pub(crate) action: &'static str,
+    /// As it is typed into a shell.
+    pub(crate) program: String,
+}
+
+/// A line of the probe.
+#[derive(Clone, Copy)]
+pub(crate) enum Observation<'a> {
+    Untested,
+    Listens(u16),
+    /// A socket that only its own pod can reach.
+    Loopback(u16),
+    /// The server is in no replica set, so its passwords can be changed while it is stopped.
+    Standalone,
+    /// `sessions` are those of this user from other pods.
+    Rejected {
+        user: &'a str,
+        sessions: u32,
+    },
+    ReadOnly {
+        setting: &'a str,
+        database: Option<&'a str>,
+    },
+    /// The bytes of a server that evicts nothing at its limit.
+    Memory {
+        used: u64,
+        limit: u64,
+        is_adjustable: bool,
+    },
+    TransactionAge(u32),
+    Collation {
+        database: &'a str,
+        recorded: &'a str,
+        actual: &'a str,
+    },
+}
+
+impl<'a> Observation<'a> {
+    /// Parses the answer among the outputs of one pod.
+    pub(crate) fn all(mut outputs: impl Iterator<Item = &'a ProbeOutput>) -> Vec<Self> {
+        let output = outputs.find(|output| output.id == ID);
+        let Some(Answer::Ended { stdout, .. }) = output.map(|output| &output.answer) else {
+            return Vec::new();
+        };
+        stdout
+            .lines()
+            .take(MAX_LINES)
+            .filter_map(Self::parse)
+            .collect()
+    }
+
+    fn parse(line: &'a str) -> Option<Self> {
+        let words: Vec<&str> = line.split_whitespace().collect();
+        Some(match words[..] {
+            [UNTESTED] => Self::Untested,
+            ["standalone"] => Self::Standalone,
+            ["listens", port] => Self::Listens(port.parse().ok()?),
+            ["loopback", port] => Self::Loopback(port.parse().ok()?),
+            ["rejected", user, _, sessions] => Self::Rejected {
+                user,
+                sessions: sessions.parse().ok()?,
+            },
+            ["read-only", setting] => Self::ReadOnly {
+                setting,
+                database: None,
+            },
+            ["read-only", setting, database] => Self::ReadOnly {
+                setting,
+                database: Some(database),
+            },
+            ["memory", used, limit, kind] => Self::Memory {
+                used: used.parse().ok()?,
+                limit: limit.parse().ok()?,
+                is_adjustable: kind == "adjustable",
+            },
+            ["transaction-age", age] => Self::TransactionAge(age.parse().ok()?),
+            ["collation", database, recorded, actual] => Self::Collation {
+                database,
+                recorded,
+                actual,
+            },
+            _ => return None,
+        })
+    }
+}
+
+/// The parts of an answer that keep a later probe from repeating its logins.
+pub(crate) fn attempts(answer: &str) -> impl Iterator<Item = &str> {
+    answer
+        .lines()
+        .take(MAX_LINES)
+        .filter(|line| {
+            ["rejected ", "tried ", UNTESTED]
+                .iter()
+                .any(|start| line.starts_with(start))
+        })
+        .map(|line| line.trim_end_matches(|letter: char| letter.is_ascii_digit()))
+}
+
+impl Engine {
+    /// The probe for what a client finds. It repeats no login that `earlier` answers have.
+    pub fn client_probe(&self, pod: &Pod, container: &ContainerName, earlier: &str) -> Probe {
+        let script = format!(
+            "{}{}",
+            include_str!("clients.sh"),
+            self.clients.probe.concat()
+        );
+        let address = pod.ip.as_deref().unwrap_or("127.0.0.1");
+        Probe {
+            id: ID,
+            container: container.clone(),
+            argv: probe_argv(&script, &[address, earlier]),
+        }
+    }
+
+    /// The words for `exec` that a finding prints, as they are typed into a shell.
+    pub fn cure_program(&self, trouble: Trouble<'_>) -> Option<String> {
+        Some((self.clients.cure)(trouble)?.program)
+    }
+
+    /// The command for the words of `exec`: a repair, or else a program with the engine's login.
+    pub fn exec_command(
+        &self,
+        workload: &Workload,
+        container: &ContainerName,
+        words: &[String],
+    ) -> Option<Vec<String>> {
+        let borrowed: Vec<&str> = words.iter().map(String::as_str).collect();
+        self.repair_command(words)
+            .or_else(|| (self.console)(workload, container, &borrowed))
+    }
+
+    /// The command for the words of `exec`, if they name a repair.
+    pub fn repair_command(&self, words: &[String]) -> Option<Vec<String>> {
+        let (word, arguments) = words.split_first()?;
+        let (_, script) = self
+            .clients
+            .repairs
+            .iter()
+            .find(|(name, _)| *name == word.as_str())?;
+        Some(repair_argv(script, arguments))
+    }
+
+    /// The command for the words of `debug`, if they name a repair.
+    pub fn stopped_repair_command(&self, words: &[String]) -> Option<Vec<String>> {
+        let (word, arguments) = words.split_first()?;
+        if word != RESET_PASSWORD {
+            return None;
+        }
+        Some(repair_argv(self.clients.reset_while_stopped?, arguments))
+    }
+}
+
+fn repair_argv(script: &[&str], arguments: &[String]) -> Vec<String> {
+    let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
+    let script = script.concat();
+    console_argv(
+        &[
+            super::script::SET_TMPDIR,
+            include_str!("lines.sh"),
+            script.as_str(),
+        ],
+        &arguments,
+    )
+}

@@ -1,0 +1,66 @@
+//! What the clients of PostgreSQL find, and the cures.
+
+use crate::engine::clients::{Clients, Cure, RESET_PASSWORD, Trouble};
+use crate::phrase::command;
+
+const REFRESH_COLLATION: &str = "refresh-collation";
+
+const ACCOUNTS: &str = concat!(
+    include_str!("../../env_or_file.sh"),
+    include_str!("../server.sh"),
+    include_str!("accounts.sh"),
+    include_str!("../../accounts.sh")
+);
+
+const RESET: &str = include_str!("reset-password.sh");
+
+pub(super) const CLIENTS: Clients = Clients {
+    probe: &[ACCOUNTS, include_str!("probe.sh")],
+    repairs: &[
+        (RESET_PASSWORD, &[ACCOUNTS, RESET]),
+        (
+            REFRESH_COLLATION,
+            &[ACCOUNTS, include_str!("refresh-collation.sh")],
+        ),
+        ("end-idle-sessions", &[include_str!("end-idle-sessions.sh")]),
+    ],
+    reset_while_stopped: Some(&[ACCOUNTS, include_str!("private-server.sh"), RESET]),
+    cure,
+};
+
+fn cure(trouble: Trouble<'_>) -> Option<Cure> {
+    Some(match trouble {
+        Trouble::ReadOnly { database, .. } => Cure {
+            action: "unless that is intended, allow writes",
+            program: match database {
+                Some(database) => command(
+                    "psql -c 'BEGIN READ WRITE; ALTER DATABASE \"{}\" RESET \
+                     default_transaction_read_only; COMMIT'",
+                    &[&database],
+                ),
+                None => {
+                    "psql -c 'ALTER SYSTEM SET default_transaction_read_only = off' -c 'SELECT \
+                     pg_reload_conf()'"
+                        .to_owned()
+                }
+            },
+        },
+        Trouble::NoConnections { .. } => Cure {
+            action: "for now, end the idle sessions; their clients must reconnect",
+            program: "psql -c \"SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity \
+                      WHERE state = 'idle'\""
+                .to_owned(),
+        },
+        Trouble::Wraparound => Cure {
+            action: "end old and prepared transactions, drop stale slots, then vacuum",
+            // Truncation would need a transaction ID.
+            program: "vacuumdb --all --no-truncate".to_owned(),
+        },
+        Trouble::Collation => Cure {
+            action: "rebuild the indexes and record the new version; queries of each table wait \
+                     meanwhile",
+            program: REFRESH_COLLATION.to_owned(),
+        },
+        Trouble::NoMemory { .. } | Trouble::SaveFailed | Trouble::RewriteFailed => return None,
+    })
+}

@@ -1,0 +1,30 @@
+//! Sessions in a container. kubectl runs them, because it handles the terminal.
+
+use std::process::Command;
+
+use crate::cluster::ConnectArgs;
+use crate::model::{ContainerName, Namespace, PodName};
+use crate::ui::Ui;
+
+/// Builds `kubectl exec` up to its `--`. The caller appends the program.
+pub(crate) fn kubectl_exec(
+    ui: &Ui,
+    connect: &ConnectArgs,
+    namespace: &Namespace,
+    pod: &PodName,
+    container: &ContainerName,
+) -> Command {
+    let mut command = Command::new("kubectl");
+    command.args(["exec", "--stdin"]);
+    if ui.is_interactive() {
+        command.arg("--tty");
+    }
+    command.args(connect.kubectl_flags());
+    command.args([
+        format!("--namespace={namespace}"),
+        format!("--container={container}"),
+        format!("pod/{pod}"),
+    ]);
+    command.arg("--");
+    command
+}

@@ -1,0 +1,159 @@
+//! The replicas of a member that adopts a volume. None of them may run with other data than its
+//! primary, neither after the adoption nor after its undo.
+
+use super::steps::BIND_TIMEOUT;
+use crate::engine::data_directory::DataFormat;
+use crate::model::{ClaimName, PodName};
+use crate::plan::{
+    Adoption, AdoptionStage, BoundVolume, Check, DownMember, Effect, MemberIs, ObjectRef, Plan,
+    PodIs, Step, Timeout, Undo,
+};
+use crate::planner::promote::fence;
+use crate::planner::{Situation, hold};
+
+/// The members that would serve the replaced data, or apply new changes to it.
+pub(super) fn to_rebuild<'s>(situation: &'s Situation<'_>, member: &PodName) -> Vec<&'s PodName> {
+    let engine = situation.engine;
+    if engine.copies.resync_empty_replica
+        || matches!(engine.data_format, None | Some(DataFormat::Files))
+    {
+        return Vec::new();
+    }
+    let rows = situation.database.rows.iter();
+    rows.filter(|row| row.wanted && row.pod != *member)
+        .map(|row| &row.pod)
+        .filter(|other| !situation.bound_volumes(other).is_empty())
+        .collect()
+}
+
+/// Whether a replica that an adoption has fenced is not rebuilt yet.
+pub fn awaits_rebuild(situation: &Situation<'_>, replica: &PodName) -> bool {
+    situation.row_of(replica).is_some_and(|row| row.wanted) && situation.is_fenced(replica)
+}
+
+pub(super) fn left_down(replica: &PodName) -> DownMember {
+    DownMember {
+        pod: replica.clone(),
+        node: None,
+        is_cordoned: false,
+        is_fenced: true,
+    }
+}
+
+/// The steps that keep a replica down until it is rebuilt.
+pub(super) fn fence_and_stop(situation: &Situation<'_>, replica: &PodName) -> Vec<Step> {
+    if situation.is_fenced(replica) {
+        return Vec::new();
+    }
+    let mut steps = vec![fence::set_fence(
+        replica,
+        &situation.bound_volumes(replica),
+        true,
+    )];
+    if let Some(pod) = situation.pod(replica) {
+        let pod = ObjectRef::of(&pod.meta);
+        let terminating = Some(pod.clone());
+        let ensures = vec![
+            Check::Pod(pod.clone(), PodIs::Deleted),
+            Check::Member(replica.clone(), MemberIs::NotScheduled { terminating }),
+        ];
+        let grace_seconds = situation.set_of(replica.as_str()).grace_seconds().max(1);
+        let delete = Effect::DeletePod { pod, grace_seconds };
+        let undo = Undo::not_needed("the StatefulSet recreates the pod");
+        let timeout = Timeout::seconds(situation.pod_stop_seconds());
+        steps.push(Step {
+            ensures,
+            ..Step::idempotent(delete, undo, timeout)
+        });
+    }
+    steps
+}
+
+/// Adapts the undo of an adoption to the replicas that have got the adopted data since. Each stops
+/// before the member, and returns to its own old volumes. Without those, it stays fenced.
+pub fn with_rebuilt_replicas(mut undo: Plan, situation: &Situation<'_>, member: &PodName) -> Plan {
+    let Some(phase) = undo.phases.first_mut() else {
+        return undo;
+    };
+
+    let mut stops: Vec<Step> = Vec::new();
+    for replica in to_rebuild(situation, member) {
+        if let Some((index, old)) = end_of_fence(&phase.steps, replica) {
+            if old == situation.bound_volumes(replica) {
+                continue;
+            }
+            if let Some(steps) = return_to(situation, replica, &old) {
+                stops.extend(steps);
+                phase.steps[index] = hold::release(replica);
+                continue;
+            }
+            phase.steps.remove(index);
+        }
+        stops.extend(fence_and_stop(situation, replica));
+        undo.left_down.push(left_down(replica));
+    }
+
+    // An undo is refused by the checks of its first step.
+    if let Some(first) = stops.first_mut()
+        && let Some(former) = phase.steps.first()
+    {
+        first.requires.clone_from(&former.requires);
+    }
+    phase.steps.splice(..0, stops);
+    undo
+}
+
+/// The number of the step that ends the fence of a replica, and the volumes of that fence.
+fn end_of_fence(steps: &[Step], replica: &PodName) -> Option<(usize, Vec<BoundVolume>)> {
+    for (index, step) in steps.iter().enumerate() {
+        if let Effect::Fence {
+            member, volumes, ..
+        } = &step.effect
+            && member == replica
+        {
+            return Some((index, volumes.clone()));
+        }
+    }
+    None
+}
+
+/// The steps that leave a replica held with its old volumes; `None` unless it can be held, and all
+/// of them are retained.
+fn return_to(
+    situation: &Situation<'_>,
+    replica: &PodName,
+    old: &[BoundVolume],
+) -> Option<Vec<Step>> {
+    if situation.pod(replica).is_none() || situation.is_fenced(replica) {
+        return None;
+    }
+    let step = |claim: &ObjectRef, stage: AdoptionStage, timeout: Timeout| {
+        let effect = Effect::Adopt(Box::new(Adoption {
+            member: replica.clone(),
+            claim: ClaimName(claim.name.clone()),
+            stage,
+        }));
+        Step::idempotent(effect, Undo::not_needed("it is part of an undo"), timeout)
+    };
+
+    let current = situation.bound_volumes(replica);
+    let retained = situation.retained_volumes(replica);
+    let stop_timeout = Timeout::seconds(situation.pod_stop_seconds());
+    let mut steps = vec![step(&old.first()?.claim, AdoptionStage::Stop, stop_timeout)];
+    for BoundVolume { claim, volume } in old {
+        let kept = retained.iter().find(|kept| kept.meta.uid == volume.uid)?;
+        if kept.meta.deleting.is_some() || !super::can_be_mounted(situation, kept) {
+            return None;
+        }
+        let new = current
+            .iter()
+            .find(|bound| bound.claim.name == claim.name)?;
+        let swap = AdoptionStage::Swap {
+            from: Some(new.volume.clone()),
+            to: Some(volume.clone()),
+            bytes: None,
+        };
+        steps.push(step(claim, swap, BIND_TIMEOUT));
+    }
+    Some(steps)
+}
