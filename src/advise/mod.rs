@@ -269,8 +269,10 @@ impl Checker<'_> {
             one.severity == Severity::Critical
                 || one.severity == Severity::Warning && one.is_cause() && is_acute(one.code)
         };
+        // A snapshot cannot show how a new pod will answer.
+        let is_immediate = !calls.iter().any(replaces_pods);
         let remains = |one: &MergedFinding| {
-            one.reference() == self.finding && MENDED_AT_ONCE.contains(&one.code)
+            is_immediate && one.reference() == self.finding && MENDED_AT_ONCE.contains(&one.code)
         };
         match findings(&snapshot)
             .find(|one| remains(one) || is_trouble(one) && !known.contains(&one.code))

@@ -7,6 +7,7 @@
 //!          -> report    both for `status`, with equal findings merged; the planner never reads it
 //! ```
 
+pub mod diff;
 pub mod facts;
 mod findings;
 mod names;
@@ -34,9 +35,9 @@ pub(crate) use facts::reach::volume_nodes_hint;
 pub(crate) use facts::role_reset::is_for_primary;
 pub(crate) use facts::route::{POD_NAME_LABEL, is_for_writes, is_primary_label, is_replica_label};
 use facts::safety::SafetyCheck;
+use facts::state::crash_looping_container;
 pub(crate) use facts::state::{
-    broken_reason, crash_looping_container, describe_exit, is_kubelet_silent, last_end,
-    start_failure,
+    broken_reason, describe_exit, is_kubelet_silent, last_end, start_failure,
 };
 use facts::{Facts, copies, ephemeral, head, members, revisions, rows, separation, verdict};
 use findings::crash::crashing_container;
@@ -91,6 +92,11 @@ pub fn members_on<'a>(snapshot: &'a Snapshot, node: &NodeName) -> Vec<(&'a Workl
                 .map_or_else(|| is_pinned(set, pod), |own| own == node)
         })
         .collect()
+}
+
+/// Whether a container crashes, as `status` would report it.
+pub(crate) fn is_crashing(snapshot: &Snapshot, pod: &Pod, container: &ContainerName) -> bool {
+    crashing_container(&Index::new(snapshot), pod).is_some_and(|state| state.name == *container)
 }
 
 /// A container whose log may explain a finding.

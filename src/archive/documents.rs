@@ -297,6 +297,8 @@ impl Yaml {
         options.budget = Some(self.budget());
         // Helm and kubectl also use the last of two equal keys.
         options.duplicate_keys = serde_saphyr::DuplicateKeyPolicy::LastWins;
+        // As in YAML 1.1, which Kubernetes reads: `defaultMode: 0755`.
+        options.legacy_octal_numbers = true;
         let document: Value = match serde_saphyr::from_str_with_options(&self.text, options) {
             Ok(document) => document,
             Err(error) if exceeds_budget(&error) => {

@@ -5,6 +5,7 @@ mod encoding;
 mod files;
 mod gaps;
 mod identifiers;
+mod manifests;
 mod memory;
 mod read;
 
@@ -17,7 +18,8 @@ use crate::model::{
 };
 use crate::phrase::Quote;
 use crate::view::json;
-pub use read::{ArchiveError, Contents, read};
+pub use manifests::{Documents, read_manifests};
+pub use read::{ArchiveError, Contents, read, read_with_specs};
 
 /// The API version of `SnapshotInfo`, the only object in a snapshot that is not from Kubernetes.
 pub const API_VERSION: &str = "kubectl-stateful.io/v1";

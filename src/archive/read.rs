@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::files::{Files, Origin};
 use super::{API_VERSION, INFO, Info, documents, gaps, memory};
-use crate::model::{Snapshot, is_name};
+use crate::model::{SetSpec, SetSpecs, Snapshot, is_name};
 use crate::phrase::{Quote, name_or_quote};
 use crate::wire;
 
@@ -27,7 +27,7 @@ const PAST_TIMES: [&str; 8] = [
 ];
 
 /// The name of standard input in messages.
-const STDIN: &str = "standard input";
+pub(super) const STDIN: &str = "standard input";
 
 /// How many errors of single objects are reported one by one.
 const MAX_REPORTED_PROBLEMS: usize = 10;
@@ -122,8 +122,10 @@ pub struct Contents {
     pub snapshot: Snapshot,
     /// One sentence for each object that could not be decoded.
     pub problems: Vec<String>,
-    /// Whether this program has written the file, with its gaps.
-    is_own: bool,
+    /// Empty, unless it is read by [`read_with_specs`].
+    pub specs: SetSpecs,
+    /// Whether this program has written the file, with its gaps and without free text.
+    pub is_own: bool,
 }
 
 impl Contents {
@@ -146,7 +148,31 @@ impl Contents {
 /// If nothing can be read, a limit is exceeded, there is no StatefulSet, or there are two versions
 /// of one.
 pub fn read(path: &str, stdin: impl Read, now: Timestamp) -> Result<Contents, ArchiveError> {
-    let mut reader = Reader::default();
+    read_into(Reader::default(), path, stdin, now)
+}
+
+/// Like [`read`], and keeps the whole spec of each StatefulSet.
+///
+/// # Errors
+/// Like [`read`].
+pub fn read_with_specs(
+    path: &str,
+    stdin: impl Read,
+    now: Timestamp,
+) -> Result<Contents, ArchiveError> {
+    let reader = Reader {
+        keeps_specs: true,
+        ..Reader::default()
+    };
+    read_into(reader, path, stdin, now)
+}
+
+fn read_into(
+    mut reader: Reader,
+    path: &str,
+    stdin: impl Read,
+    now: Timestamp,
+) -> Result<Contents, ArchiveError> {
     let mut files = Files::new(|name: &str, origin, input: &mut dyn BufRead| {
         reader.read_file(name, origin, input)
     });
@@ -161,6 +187,7 @@ pub fn read(path: &str, stdin: impl Read, now: Timestamp) -> Result<Contents, Ar
 #[derive(Default)]
 struct Reader {
     contents: Contents,
+    keeps_specs: bool,
     problems: usize,
     kept_bytes: u64,
     /// That of the current file; `None` before the first one.
@@ -252,6 +279,11 @@ impl Reader {
             .map(str::to_owned);
         let key = [kind.clone(), namespace.to_owned(), name.clone()];
         let version = ["uid", "resourceVersion"].map(|field| object["metadata"][field].to_string());
+        if self.keeps_specs && kind == "StatefulSet" {
+            let spec = SetSpec(object["spec"].clone());
+            let set = (namespace.into(), name.clone());
+            self.contents.specs.insert(set, spec);
+        }
         super::identifiers::quote_invalid(&mut object, "");
         let mut one = Snapshot::default();
         let bytes =
@@ -357,6 +389,7 @@ impl Reader {
             // The time of the file is that of its last copy.
             snapshot.taken_at = self.newest_time.unwrap_or(now);
         }
+        snapshot.follow_renamed_claims();
         snapshot.sort();
         match self.duplicate {
             Some((namespace, name)) => Err(ArchiveError::Duplicate {

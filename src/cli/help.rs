@@ -7,13 +7,14 @@ use itertools::Itertools;
 
 /// The groups of commands.
 const COMMANDS: [(&str, &[&str]); 5] = [
-    ("Look", &["status", "exec", "history", "report"]),
+    ("Look", &["status", "diff", "exec", "history", "report"]),
     (
         "Roles and pods",
         &[
             "promote",
             "restart",
             "rollout",
+            "recreate",
             "scale-down",
             "scale-up",
             "debug",

@@ -19,7 +19,7 @@ const TIPS: [(&[&str], &[&str]); 12] = [
         &["exec"],
     ),
     (&["switch", "stepdown", "demote"], &["promote"]),
-    (&["upgrade", "update", "apply"], &["rollout"]),
+    (&["upgrade", "update", "apply"], &["diff", "rollout"]),
     (&["scale"], &["scale-up", "scale-down"]),
     (&["remove", "shrink", "decommission"], &["scale-down"]),
     (&["grow", "expand"], &["resize"]),

@@ -12,7 +12,7 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::authentication::v1::SelfSubjectReview;
 use k8s_openapi::api::autoscaling::v1::Scale;
 use k8s_openapi::api::coordination::v1::Lease;
-use k8s_openapi::api::core::v1::{ConfigMap, Event, Pod};
+use k8s_openapi::api::core::v1::{ConfigMap, Event, Pod, Service};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::{ClusterResourceScope, Metadata, NamespaceResourceScope, Resource};
 use kube::client::Body;
@@ -65,6 +65,7 @@ pub(crate) trait Confined: Resource<Scope = NamespaceResourceScope> {}
 impl Confined for ConfigMap {}
 impl Confined for Event {}
 impl Confined for Lease {}
+impl Confined for Service {}
 impl Confined for StatefulSet {}
 
 /// The objects of one kind, in one namespace unless the kind is cluster-scoped.

@@ -16,6 +16,7 @@ use std::collections::{BTreeSet, HashSet};
 use std::time::Duration;
 
 use futures_util::stream::{self, StreamExt};
+use k8s_openapi::api::apps::v1::StatefulSet;
 use serde_json::Value;
 
 use crate::analyze::{
@@ -25,8 +26,8 @@ use crate::analyze::{
 use crate::cluster::{Cluster, ClusterError, Filter, Scope};
 use crate::engine::Places;
 use crate::model::{
-    Gap, HELPER_LABEL, Namespace, NodeName, Oversized, Pod, PodName, Resource, Snapshot, Workload,
-    WorkloadName,
+    Gap, HELPER_LABEL, Namespace, NodeName, Oversized, Pod, PodName, Resource, SetSpec, SetSpecs,
+    Snapshot, Workload, WorkloadName,
 };
 use crate::phrase::{Text, kubectl, text};
 use crate::plan::{RequiredReads, WorkloadRef, ask_for_nodes_role};
@@ -152,6 +153,7 @@ pub async fn read_cluster(
     progress("reading objects from the API server");
     let mut collected = Box::pin(read_objects(cluster, request, keep)).await?;
     collected.snapshot.taken_at = now;
+    collected.snapshot.follow_renamed_claims();
     collected.snapshot.sort();
     group_by_objects(&mut collected.snapshot);
     if let Some(labels) = &request.labels {
@@ -285,6 +287,7 @@ pub async fn read_part(
         let claims =
             read::<wire::Claim>(cluster, &request.scope, Filter::default(), Keep::Nothing).await?;
         snapshot.merge(claims.snapshot);
+        snapshot.follow_renamed_claims();
     }
     if reads.volumes {
         let volumes =
@@ -346,6 +349,19 @@ pub async fn read_statefulsets(cluster: &Cluster, scope: &Scope) -> Result<Snaps
     snapshot.sort();
     group_by_objects(&mut snapshot);
     require_all_sets(&snapshot).map(|()| snapshot)
+}
+
+/// Reads the whole spec of each StatefulSet of a namespace.
+pub(crate) async fn read_specs(
+    cluster: &Cluster,
+    namespace: &Namespace,
+) -> Result<SetSpecs, ClusterError> {
+    let sets = cluster.namespaced::<StatefulSet>(namespace).list().await?;
+    let specs = sets.iter().map(|set| {
+        let spec = SetSpec(set.json()["spec"].clone());
+        ((namespace.clone(), set.name().to_owned()), spec)
+    });
+    Ok(specs.collect())
 }
 
 /// Reads the StatefulSet of this name, whatever its uid; `None` while it is being recreated. It

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use super::plan_input::PlanInput;
 use crate::analyze::Criteria;
-use crate::cluster::parse_duration;
-use crate::collect::Probing;
+use crate::cluster::{Scope, parse_duration};
+use crate::collect::{Probing, ReadRequest};
 use crate::execute::PROBE_TIMEOUT;
-use crate::model::WorkloadName;
+use crate::model::{Namespace, WorkloadName};
 use crate::plan::Timeout;
 
 /// Which engine is queried, in which container and with which timeout.
@@ -15,7 +15,7 @@ use crate::plan::Timeout;
 pub struct EngineArgs {
     /// Timeout of each query to the database in a pod
     #[arg(long, value_name = "TIME", default_value = "5s", value_parser = parse_duration)]
-    probe_timeout: Duration,
+    pub(super) probe_timeout: Duration,
     /// Database engine of the StatefulSet [default: detected]
     #[arg(long, value_name = "ENGINE", value_parser = super::engine_parser())]
     pub engine: Option<String>,
@@ -35,6 +35,16 @@ impl EngineArgs {
             container,
             attachments: false,
             usage: true,
+        }
+    }
+
+    /// The request for all databases of a namespace.
+    pub(super) fn read_request(&self, namespace: &Namespace, probe: Probing) -> ReadRequest {
+        ReadRequest {
+            probe,
+            container: self.container.clone(),
+            engine: self.engine.clone(),
+            ..ReadRequest::objects_of(Scope::One(namespace.clone()))
         }
     }
 

@@ -6,10 +6,12 @@ pub mod cleanup;
 pub mod complete;
 pub mod completion;
 pub mod debug;
+pub mod diff;
 pub mod drain;
 pub mod engine_args;
 pub mod exec;
 mod journal_args;
+mod manifest_args;
 pub mod migrate;
 mod names;
 pub mod namespace_args;
@@ -17,6 +19,7 @@ mod plan_input;
 pub mod promote;
 pub mod rebuild;
 pub mod records;
+pub mod recreate;
 pub mod report;
 pub mod resize;
 pub mod restart;
@@ -77,6 +80,8 @@ pub enum PluginCommand {
     Status(status::Args),
     /// Save what `status` reads, without secrets, for a ticket
     Report(report::Args),
+    /// Show what new manifests would do to the running databases
+    Diff(diff::Args),
     /// Remove members without losing data, each drained first
     ScaleDown(scale_down::Args),
     /// Add members, each in sync before the next
@@ -100,6 +105,8 @@ pub enum PluginCommand {
     Restart(restart::RestartArgs),
     /// Apply a changed template by roles, or free a stuck rollout
     Rollout(restart::RolloutArgs),
+    /// Apply the immutable fields of manifests while the pods keep running
+    Recreate(recreate::Args),
     /// Continue an interrupted run
     Resume(runs::ResumeArgs),
     /// Undo the changes of a run
@@ -145,10 +152,12 @@ impl PluginCommand {
             Self::Restart(args) => &args.args.rolling.plan.change,
             Self::Rollout(args) => &args.args.rolling.plan.change,
             Self::Debug(args) => &args.plan.change,
+            Self::Recreate(args) => &args.change,
             Self::Resume(args) => &args.args.change,
             Self::Undo(args) => &args.args.change,
             Self::Status(_)
             | Self::Report(_)
+            | Self::Diff(_)
             | Self::History(_)
             | Self::Exec(_)
             | Self::Completion(_) => {
@@ -161,6 +170,8 @@ impl PluginCommand {
         match self {
             Self::Status(args) => status::run(args, context).await,
             Self::Report(args) => Box::pin(report::run(args, context)).await,
+            Self::Diff(args) => Box::pin(diff::run(args, context)).await,
+            Self::Recreate(args) => Box::pin(recreate::run(args, context)).await,
             Self::ScaleDown(args) => Box::pin(scale_down::run(args, context)).await,
             Self::ScaleUp(args) => Box::pin(scale_up::run(args, context)).await,
             Self::Promote(args) => Box::pin(promote::run(args, context)).await,

@@ -1,5 +1,7 @@
 //! Parses the namespace flags and the names of StatefulSets.
 
+use std::sync::OnceLock;
+
 use clap::Args;
 
 use crate::cluster::{Cluster, Scope};
@@ -34,6 +36,9 @@ pub struct NamespaceArgs {
         value_parser = parse_namespace
     )]
     journal_namespace: Option<String>,
+    /// The namespace that the manifests of `-f` name. It counts like `-n`.
+    #[arg(skip)]
+    pub(super) of_manifests: OnceLock<String>,
 }
 
 impl NamespaceArgs {
@@ -55,7 +60,8 @@ impl NamespaceArgs {
     /// The namespace given with `-n`. Like kubectl, ignores an empty one, as from an unset
     /// variable.
     pub(super) fn explicit_namespace(&self) -> Option<&str> {
-        self.namespace.as_deref().filter(|name| !name.is_empty())
+        let given = self.namespace.as_deref().filter(|name| !name.is_empty());
+        given.or(self.of_manifests.get().map(String::as_str))
     }
 
     /// The namespace for journals, if one was given.

@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use tokio::time::Instant;
+
 use super::Context;
 use super::change::{Change, Rolling};
 use super::names::find_one;
@@ -19,14 +21,18 @@ use crate::execute::effects::rollout;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::Journals;
 use crate::model::{
-    Allow, ContainerState, Overrides, Phase, Pod, Revision, Snapshot, WorkloadName,
+    Allow, ClaimPolicy, ContainerState, Objection, Overrides, Phase, Pod, Revision, Snapshot,
+    WorkloadName,
 };
 use crate::phrase;
 use crate::plan::{Plan, RestartKind, Revert, RollingRestart, StorageChange, WorkloadRef};
-use crate::planner::{Restart, Situation, select_pods};
+use crate::planner::{self, Restart, Situation, select_pods};
 
 /// How many lines of the log of a broken pod are shown, and how many changes of a template.
 const SHOWN_LINES: usize = 5;
+
+/// How long the controllers may take to follow a recreated StatefulSet.
+const SETTLE_TIME: Duration = Duration::from_secs(60);
 
 /// Arguments of `restart`.
 #[derive(Clone, Debug, clap::Args)]
@@ -323,11 +329,14 @@ pub(super) async fn resume(
         .iter()
         .filter_map(|accepted| accepted.rule.allow())
         .chain(further_overrides.iter().copied());
-    let restart = Restart {
+    let mut restart = Restart {
         rolling: rolling.clone(),
         overrides: Overrides::Given(words.collect()),
     };
     let mut snapshot = input.read(change.context, change.cluster, criteria).await?;
+    if plan.is_recreation() && rolling.storage.is_none() {
+        snapshot = Box::pin(settle(change, input, criteria, snapshot, &mut restart)).await?;
+    }
     keep_planned_sets(&mut snapshot, rolling);
     let rolling = Rolling {
         change,
@@ -336,6 +345,37 @@ pub(super) async fn resume(
         restart,
     };
     Box::pin(rolling.run(snapshot, Vec::new(), journals, interrupt)).await
+}
+
+/// Waits until the PDBs and Services have noticed the StatefulSet of `recreate`, and gives its
+/// revision to the restart, whose plan could not know it.
+async fn settle(
+    change: &Change<'_>,
+    input: &PlanInput,
+    criteria: &Criteria,
+    mut snapshot: Snapshot,
+    restart: &mut Restart,
+) -> Result<Snapshot, Failure> {
+    let _progress = change.context.ui.progress("waiting for the controllers");
+    let deadline = Instant::now() + SETTLE_TIME;
+    loop {
+        let situation = input.situation(&snapshot, criteria)?;
+        let set = situation.set_of(input.name.as_str());
+        let revision = set.status.update_revision.clone();
+        restart.rolling.revisions.insert(set.name(), revision);
+        // The recreation changes the spec once more, to restore the retention policy. Any further
+        // change is another user's, whose template was not compared.
+        let own_generation = 1 + i64::from(set.when_deleted == ClaimPolicy::Delete);
+        restart.rolling.changes_startup =
+            restart.rolling.kind.is_rollout() && set.generation > own_generation;
+        let may_pass = planner::outline(&situation, restart)
+            .is_err_and(|refusal| !refusal.objections.iter().any(Objection::is_lasting));
+        if !may_pass || Instant::now() >= deadline {
+            return Ok(snapshot);
+        }
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        snapshot = input.read(change.context, change.cluster, criteria).await?;
+    }
 }
 
 async fn read_revisions(cluster: &Cluster, sets: &[WorkloadRef]) -> Revisions {

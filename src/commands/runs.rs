@@ -395,6 +395,12 @@ pub async fn undo(args: UndoArgs, context: &Context) -> Result<(), Failure> {
         );
         let hint = if run.is_unfinished() {
             resume_hint(&journals.workload, journals.location)
+        } else if run
+            .plan
+            .recreation()
+            .is_some_and(|one| one.fields().is_some())
+        {
+            "`recreate` with the former manifests returns to the old fields".into()
         } else {
             "`migrate` with --size or --storage-class copies the data back to volumes as before"
                 .into()

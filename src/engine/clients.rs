@@ -36,6 +36,29 @@ pub(crate) struct Clients {
     /// [`RESET_PASSWORD`] for `debug`, which needs no login.
     pub(crate) reset_while_stopped: Option<&'static [&'static str]>,
     pub(crate) cure: fn(Trouble<'_>) -> Option<Cure>,
+    /// `None` if it is unknown which of its ports is for clients.
+    pub(crate) listener: Option<Listener>,
+}
+
+/// The socket for clients, and the cure for a server that has it only on the loopback interface.
+pub(crate) struct Listener {
+    pub(crate) default_port: u16,
+    /// In the imperative, with its condition and its price.
+    pub(crate) action: &'static str,
+    pub(crate) opening: Opening,
+}
+
+/// How a server is made to listen on all addresses.
+pub(crate) enum Opening {
+    /// By a program for `exec`.
+    AtOnce(&'static str),
+    /// By a program for `exec`, and a restart.
+    AtRestart(&'static str),
+    /// By an argument, which the official images pass to the server.
+    ByArgument {
+        argument: &'static str,
+        images: &'static [&'static str],
+    },
 }
 
 impl Clients {
@@ -44,6 +67,7 @@ impl Clients {
         repairs: &[],
         reset_while_stopped: None,
         cure: |_| None,
+        listener: None,
     };
 }
 

@@ -28,6 +28,7 @@ pub(crate) mod sections;
 pub(crate) mod shortage;
 mod transfer;
 pub(crate) mod unserved;
+pub(crate) mod upgrade;
 pub(crate) mod voting_group;
 
 use crate::model::{
@@ -61,6 +62,7 @@ pub use removal::{ProbeAnswers, Removal, RemovalRequest};
 pub use restart::{Maintenance, Restart};
 pub use shortage::blockers;
 pub use transfer::{LeaderTransfer, Leadership, Transfer, TransferRequest};
+pub use upgrade::Compatibility;
 
 /// A database engine: its characteristics, and functions of its module.
 pub struct Engine {
@@ -117,6 +119,7 @@ pub struct Engine {
     pub(crate) resync: Resync,
     /// `None` if even a single server may have its name in its data: it adopts only its own.
     pub(crate) data_format: Option<data_directory::DataFormat>,
+    pub(crate) upgrades: upgrade::Upgrades,
     /// Switchover and failover; `None` if `promote` does not support them.
     pub promoter: Option<Promoter>,
     pub leader_transfer: LeaderTransfer,
@@ -207,6 +210,7 @@ impl Engine {
         removal: RemovalMethod::Manual("remove it with the engine's own commands first"),
         resync: Resync::Never("it is unknown whether an empty member resyncs from the others"),
         data_format: None,
+        upgrades: upgrade::Upgrades::UNKNOWN,
         promoter: None,
         leader_transfer: LeaderTransfer::Unknown,
         recovery: |_, _| None,

@@ -25,7 +25,7 @@ pub struct Restart {
     /// The measured consequences and risks of stopping one member.
     pub member_notes: fn(&ProbeAnswers<'_>, &PodName) -> Vec<Text>,
     /// The script that makes the server of an evicted pod stop cleanly, if SIGTERM does not. `note`
-    /// announces it.
+    /// announces it if it ends the server sooner than that signal would.
     pub(crate) shutdown: Option<&'static str>,
 }
 

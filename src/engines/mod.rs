@@ -22,6 +22,7 @@ mod rabbitmq;
 mod redact;
 mod redis;
 mod rethinkdb;
+mod upgrades;
 mod vault;
 mod yugabytedb;
 mod zookeeper;
@@ -29,7 +30,9 @@ mod zookeeper;
 use crate::engine::operation::Definition;
 use crate::engine::removal::with_other_server;
 use crate::engine::{Engine, Evidence, IdLookup, Operations, data_directory};
-use crate::model::{ContainerName, Pod, ProbeOutput, Recognised, Topology, Workload};
+use crate::model::{
+    ContainerName, ContainerSpec, Pod, ProbeOutput, Recognised, Topology, Workload,
+};
 use crate::plan::Operation;
 
 pub use generic::hooks::{hook_argv, is_hook, remove_probe_hooks};
@@ -134,6 +137,25 @@ pub fn container(
         .or(annotated)
         .map(ContainerName::from)
         .or_else(|| engine.container(pod))
+}
+
+/// The container of a pod that runs the server.
+pub fn server<'p>(engine: &Engine, workload: &Workload, pod: &'p Pod) -> Option<&'p ContainerSpec> {
+    let name = container(engine, workload, pod, None)?;
+    pod.containers
+        .iter()
+        .find(|container| container.name == name)
+}
+
+/// The container of a pod template that runs the server.
+pub fn template_server<'w>(engine: &Engine, workload: &'w Workload) -> Option<&'w ContainerSpec> {
+    let containers = &workload.template.containers;
+    let pod = Pod {
+        containers: containers.clone(),
+        ..Pod::default()
+    };
+    let name = container(engine, workload, &pod, None)?;
+    containers.iter().find(|container| container.name == name)
 }
 
 /// See [`Engine::is_generic`].

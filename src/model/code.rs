@@ -117,6 +117,8 @@ pub enum Code {
     PodMissing,
     /// A rollout is stuck.
     RolloutStuck,
+    /// The server of the pod template cannot open the data of the running ones.
+    TemplateIncompatible,
     /// The next rollout begins with the primary.
     RolloutOrder,
     /// The partition of a rollout is still set.

@@ -53,6 +53,15 @@ pub struct DumpMethod {
     pub extension: &'static str,
 }
 
+impl DumpMethod {
+    /// The command that writes a dump of a member to a file on this machine.
+    pub fn line(&self, pod: &PodName, namespace: &Namespace) -> CommandLine {
+        // With a fixed name, a repetition would overwrite the only copy of a member that is gone.
+        let file = command("{}-$(date +%s).{}", &[pod, &self.extension]);
+        crate::phrase::stateful_exec(pod, namespace, &format!("{} > {file}", self.program))
+    }
+}
+
 /// The subcommands that change nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, strum::Display, strum::VariantArray)]
 #[strum(serialize_all = "lowercase")]

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
 
 use super::{Namespace, Uid};
 use crate::phrase::Quote;
@@ -65,26 +66,37 @@ pub struct Condition {
 }
 
 /// A label selector.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Selector {
     /// `matchLabels`.
+    #[serde(rename = "matchLabels", skip_serializing_if = "BTreeMap::is_empty")]
     pub labels: BTreeMap<String, String>,
     /// `matchExpressions`.
+    #[serde(rename = "matchExpressions", skip_serializing_if = "Vec::is_empty")]
     pub expressions: Vec<Requirement>,
 }
 
 /// A requirement of a label selector or a node affinity.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Requirement {
     /// The key of the label.
     pub key: String,
     /// `In`, `NotIn`, `Exists`, `DoesNotExist`, `Gt`, `Lt`.
     pub operator: String,
     /// The values to compare with.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub values: Vec<String>,
 }
 
 impl Selector {
+    /// The keys of the labels that it tests.
+    pub fn keys(&self) -> impl Iterator<Item = &String> {
+        let tested = self.expressions.iter().map(|requirement| &requirement.key);
+        self.labels.keys().chain(tested)
+    }
+
     /// Whether the selector is empty, which matches all objects.
     pub fn is_empty(&self) -> bool {
         self.labels.is_empty() && self.expressions.is_empty()

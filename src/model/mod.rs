@@ -11,6 +11,7 @@ mod known;
 mod labels;
 mod limits;
 mod location;
+mod manifest;
 mod meta;
 mod names;
 mod network_policy;
@@ -50,6 +51,10 @@ pub use labels::{
     CreatedObject, Labels, MANAGED_BY, MANAGER, MESH_OPT_OUTS, created_labels, labels_hint,
 };
 pub use limits::{MAX_MEMBERS, Oversized};
+pub use manifest::{
+    CLAIM_TEMPLATES, IMMUTABLE_FIELDS, Manifests, RELEASE_ANNOTATION, SetSpec, SetSpecs,
+    label_changes, new_labels, relabelled, renamed_templates,
+};
 pub use meta::{Condition, Meta, OwnerReference, Requirement, Selector};
 pub use names::{
     ClaimName, ContainerName, Namespace, NodeName, PodName, Uid, VolumeName, WorkloadName,
@@ -85,10 +90,10 @@ pub use snapshot::{
 pub use source::VolumeSource;
 pub use storage::{
     Claim, ClaimReference, DATA_SINCE_ANNOTATION, Expansion, FENCE_LABEL, KEEPER_LABEL, NodeTerm,
-    POSITION_ANNOTATION, PROVISIONED_BY, PVC_PROTECTION, RETAINED_DATA_LABEL, RETAINED_LABEL,
-    ResizeStatus, RetainedData, SAVED_LABEL, SUCCESSOR_LABEL, SWAPPED_LABEL, SavedState,
-    StorageClass, UNREADABLE, Volume, VolumeUsage, copy_claim_name, keeper_name, kept_claim,
-    original_claim, retained_for, saved_claim_name,
+    POSITION_ANNOTATION, PROVISIONED_BY, PVC_PROTECTION, RENAMED_FROM_ANNOTATION,
+    RETAINED_DATA_LABEL, RETAINED_LABEL, ResizeStatus, RetainedData, SAVED_LABEL, SUCCESSOR_LABEL,
+    SWAPPED_LABEL, SavedState, StorageClass, UNREADABLE, Volume, VolumeUsage, copy_claim_name,
+    keeper_name, kept_claim, original_claim, retained_for, saved_claim_name,
 };
 pub use subject::{Nouns, Subject};
 pub use template_edit::{ConnectionsArgument, TemplateEdit};
@@ -100,6 +105,6 @@ pub use unreachable::{Heartbeat, StrandedPod};
 pub use workload::{
     ClaimPolicy, ClaimTemplate, ContainerSpec, DATA_ACCEPTED_ANNOTATION, DATABASE_ANNOTATION,
     Database, Deployment, EphemeralKind, EphemeralVolume, PodManagement, PodTemplate,
-    STRATEGY_ANNOTATION, UpdateStrategy, Workload, WorkloadStatus, image_base, in_same_statefulset,
-    mount_containing, parse_ordinal, split_ordinal,
+    STRATEGY_ANNOTATION, UpdateStrategy, Workload, WorkloadStatus, image_base, image_tag,
+    in_same_statefulset, mount_containing, parse_ordinal, split_ordinal,
 };

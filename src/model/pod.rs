@@ -46,6 +46,8 @@ pub struct Pod {
     pub conditions: Vec<Condition>,
     /// The containers of the pod itself, which may differ from the current template.
     pub containers: Vec<ContainerSpec>,
+    /// The user of the containers that set none themselves.
+    pub run_as_user: Option<i64>,
     /// The state of its containers, init containers first.
     pub container_states: Vec<ContainerState>,
     /// Its PVCs: the volume's name in the pod, and the PVC.

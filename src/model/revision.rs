@@ -160,32 +160,7 @@ impl Revision {
     /// Describes each field that differs in another revision: "containers.db.image postgres:17.1 ->
     /// postgres:17.2".
     pub fn changes(&self, other: &Self) -> Vec<String> {
-        let (old, new) = (self.fields(), other.fields());
-        let paths: BTreeSet<_> = old
-            .keys()
-            .chain(new.keys())
-            .filter(|path| old.get(*path) != new.get(*path))
-            .collect();
-        let describe = |path: &Vec<&str>| {
-            let is_public = is_public(path);
-            // The query of a probe may have a token.
-            let text = |value: &Value| match value.as_str() {
-                Some(text) => name_or_quote(text.split_inclusive('?').next().unwrap_or_default()),
-                None => value.to_string(),
-            };
-            let change = match (old.get(path), new.get(path)) {
-                (Some(old), Some(new)) if is_public => format!("{} -> {}", text(old), text(new)),
-                (None, Some(new)) if is_public => format!("added {}", text(new)),
-                (None, _) => "added".to_owned(),
-                (_, None) => "removed".to_owned(),
-                (Some(_), Some(_)) => "changed".to_owned(),
-            };
-            format!(
-                "{} {change}",
-                name_or_quote(path.strip_prefix(&["spec"]).unwrap_or(path).join("."))
-            )
-        };
-        paths.into_iter().map(describe).collect()
+        describe_changes(&self.template, &other.template)
     }
 
     /// Whether the containers of another revision start in the same way and in the same
@@ -237,39 +212,67 @@ impl Revision {
             .filter_map(|container| Some(container["image"].as_str()?.to_owned()))
             .collect()
     }
+}
 
-    /// All values by their paths. The items of a list are addressed by their names; a list without
-    /// names is one value.
-    fn fields(&self) -> BTreeMap<Vec<&str>, &Value> {
-        let (mut fields, mut pending) = (BTreeMap::new(), vec![(Vec::new(), &self.template)]);
-        while let Some((path, value)) = pending.pop() {
-            let children: Option<Vec<(&str, &Value)>> = match value {
-                Value::Object(map) => Some(
-                    map.iter()
-                        .map(|(key, value)| (key.as_str(), value))
-                        .collect(),
-                ),
-                Value::Array(items) => items
-                    .iter()
-                    .map(|item| Some((item["name"].as_str()?, item)))
+/// Like [`Revision::changes`], for two pod templates.
+pub(super) fn describe_changes(old: &Value, new: &Value) -> Vec<String> {
+    let (old, new) = (fields(old), fields(new));
+    let paths: BTreeSet<_> = old
+        .keys()
+        .chain(new.keys())
+        .filter(|path| old.get(*path) != new.get(*path))
+        .collect();
+    let describe = |path: &Vec<&str>| {
+        let is_public = is_public(path);
+        // The query of a probe may have a token.
+        let text = |value: &Value| match value.as_str() {
+            Some(text) => name_or_quote(text.split_inclusive('?').next().unwrap_or_default()),
+            None => value.to_string(),
+        };
+        let change = match (old.get(path), new.get(path)) {
+            (Some(old), Some(new)) if is_public => format!("{} -> {}", text(old), text(new)),
+            (None, Some(new)) if is_public => format!("added {}", text(new)),
+            (None, _) => "added".to_owned(),
+            (_, None) => "removed".to_owned(),
+            (Some(_), Some(_)) => "changed".to_owned(),
+        };
+        format!(
+            "{} {change}",
+            name_or_quote(path.strip_prefix(&["spec"]).unwrap_or(path).join("."))
+        )
+    };
+    paths.into_iter().map(describe).collect()
+}
+
+/// All values by their paths. The items of a list are addressed by their names; a list without
+/// names is one value.
+fn fields(template: &Value) -> BTreeMap<Vec<&str>, &Value> {
+    let (mut fields, mut pending) = (BTreeMap::new(), vec![(Vec::new(), template)]);
+    while let Some((path, value)) = pending.pop() {
+        let children: Option<Vec<(&str, &Value)>> = match value {
+            Value::Object(map) => Some(
+                map.iter()
+                    .map(|(key, value)| (key.as_str(), value))
                     .collect(),
-                Value::Null => Some(Vec::new()),
-                Value::Bool(_) | Value::Number(_) | Value::String(_) => None,
-            };
-            match children {
-                Some(children) => {
-                    let children = children.into_iter().filter(|(key, name)| {
-                        *key != "name"
-                            || name.as_str().is_none_or(|name| path.last() != Some(&name))
-                    });
-                    pending
-                        .extend(children.map(|(key, child)| ([&path[..], &[key]].concat(), child)));
-                }
-                None => fields.extend([(path, value)]),
+            ),
+            Value::Array(items) => items
+                .iter()
+                .map(|item| Some((item["name"].as_str()?, item)))
+                .collect(),
+            Value::Null => Some(Vec::new()),
+            Value::Bool(_) | Value::Number(_) | Value::String(_) => None,
+        };
+        match children {
+            Some(children) => {
+                let children = children.into_iter().filter(|(key, name)| {
+                    *key != "name" || name.as_str().is_none_or(|name| path.last() != Some(&name))
+                });
+                pending.extend(children.map(|(key, child)| ([&path[..], &[key]].concat(), child)));
             }
+            None => fields.extend([(path, value)]),
         }
-        fields
     }
+    fields
 }
 
 #[cfg(test)]

@@ -99,6 +99,8 @@ rules! {
     Canary allow Crash: "the new revision must not harm other members";
     Downgrade allow Crash: "the previous image must be able to read the data that the new one has \
                             written";
+    OldNames allow Downtime: "the members must find each other; with an override, no pod restarts \
+        now, and replication stops during the upgrade";
     Resources: "CPU and memory must be resizable in place";
     LessMemory allow Crash: "the server does not release its buffers or its heap";
 

@@ -134,6 +134,35 @@ impl Snapshot {
         ))
     }
 
+    /// Lets a pod use the PVC to which `recreate` has moved its volume. Until it is replaced, it
+    /// still names the former one, which is being deleted.
+    pub fn follow_renamed_claims(&mut self) {
+        let is_former = |claim: &&Claim| claim.meta.deleting.is_some() && claim.volume.is_some();
+        let mut renamed = Vec::new();
+        for former in self.claims.iter().filter(is_former) {
+            let is_successor = |claim: &&Claim| {
+                claim.meta.namespace == former.meta.namespace
+                    && claim.renamed_from.as_ref() == Some(&former.meta.name)
+                    && claim.volume == former.volume
+                    && claim.phase == "Bound"
+            };
+            if let Some(successor) = self.claims.iter().find(is_successor) {
+                renamed.push((former.meta.clone(), successor.name()));
+            }
+        }
+
+        for (former, successor) in renamed {
+            self.claims.retain(|claim| claim.meta.uid != former.uid);
+            let pods = self.pods.iter_mut();
+            let pods = pods.filter(|pod| pod.meta.namespace == former.namespace);
+            for (_, claim) in pods.flat_map(|pod| &mut pod.claims) {
+                if claim.0 == former.name {
+                    claim.clone_from(&successor);
+                }
+            }
+        }
+    }
+
     /// Records why a resource could not be read completely. The first reason counts.
     pub fn record_gap(&mut self, gap: Gap) {
         if self.has_read(gap.resource) {

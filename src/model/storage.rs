@@ -48,6 +48,9 @@ pub const PVC_PROTECTION: &str = "kubernetes.io/pvc-protection";
 /// of that.
 pub const DATA_SINCE_ANNOTATION: &str = "kubectl-stateful.io/data-since";
 
+/// The annotation of a PVC with the name that it had before its template was renamed.
+pub const RENAMED_FROM_ANNOTATION: &str = "kubectl-stateful.io/renamed-from";
+
 /// The annotation of a fenced PVC with what a helper pod has read on its volume. It ends with the
 /// fence.
 pub const POSITION_ANNOTATION: &str = "kubectl-stateful.io/position";
@@ -214,6 +217,10 @@ pub fn original_claim(name: &str) -> &str {
 /// A PersistentVolumeClaim.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Claim {
+    /// The value of [`RENAMED_FROM_ANNOTATION`].
+    pub renamed_from: Option<String>,
+    /// The Helm release that deletes it once its chart no longer has it.
+    pub release: Option<String>,
     /// Identity, labels, owners.
     pub meta: Meta,
     /// Whether it has got the volume of another member. The creation time in `meta` is then that of

@@ -69,6 +69,12 @@ pub enum TemplateEdit {
         argument: ConnectionsArgument,
         limit: u32,
     },
+    /// A further argument. `position` is the number of the present ones.
+    LastArgument {
+        container_index: usize,
+        position: usize,
+        argument: &'static str,
+    },
 }
 
 impl TemplateEdit {
@@ -126,11 +132,35 @@ impl TemplateEdit {
                     {"op": "test", "path": path, "value": format!("{option}{present}")},
                     {"op": "replace", "path": path, "value": format!("{option}{limit}")},
                 ]);
-                format!(
-                    "patch statefulset {} --type json -p '{json}'",
-                    command("{}", &[set])
-                )
+                json_patch(set, &json)
+            }
+            Self::LastArgument {
+                container_index,
+                position,
+                argument,
+            } => {
+                let list = format!("/spec/template/spec/containers/{container_index}/args");
+                // A patch cannot append to a missing list. A snapshot in a file has no arguments,
+                // so the test keeps its advice from replacing them.
+                let json = if *position == 0 {
+                    serde_json::json!([
+                        {"op": "test", "path": list, "value": null},
+                        {"op": "add", "path": list, "value": [argument]},
+                    ])
+                } else {
+                    serde_json::json!([
+                        {"op": "add", "path": format!("{list}/-"), "value": argument},
+                    ])
+                };
+                json_patch(set, &json)
             }
         }
     }
+}
+
+fn json_patch(set: &WorkloadName, operations: &serde_json::Value) -> String {
+    format!(
+        "patch statefulset {} --type json -p '{operations}'",
+        command("{}", &[set])
+    )
 }

@@ -165,6 +165,13 @@ impl Workload {
             .collect()
     }
 
+    /// Whether a pod lacks the volume of a claim template, because it is older than that.
+    pub fn has_outdated_volumes(&self, pod: &super::Pod) -> bool {
+        let has_volume = |name: &str| pod.claims.iter().any(|(volume, _)| volume == name);
+        let mut templates = self.claim_templates.iter();
+        templates.any(|template| !has_volume(&template.name))
+    }
+
     /// Whether its pod template names this PVC.
     pub fn has_plain_claim(&self, name: &str) -> bool {
         self.plain_claims
@@ -239,7 +246,7 @@ impl Workload {
         };
         self.meta
             .annotations
-            .get("meta.helm.sh/release-name")
+            .get(super::RELEASE_ANNOTATION)
             .or_else(label)
             .map(String::as_str)
     }
@@ -416,6 +423,11 @@ pub struct ContainerSpec {
     pub run_as_user: Option<i64>,
     /// The names of its environment variables, never their values.
     pub env_names: Vec<String>,
+    /// Whether it has `envFrom`, or a variable from a `ConfigMap`. Its next start may then get
+    /// other settings from the same template.
+    pub has_outside_settings: bool,
+    /// The length of `args`.
+    pub argument_count: usize,
     /// Its volume mounts: volume name and path.
     pub mounts: Vec<(String, String)>,
     /// The mount paths that show only a part of their volume, each with its `subPath` or
@@ -453,9 +465,7 @@ impl ContainerSpec {
 
     /// The image's tag, if it has one.
     pub fn image_tag(&self) -> Option<&str> {
-        let path = self.image.split('@').next().unwrap_or_default();
-        let (_, tag) = path.rsplit('/').next()?.split_once(':')?;
-        super::is_name(tag).then_some(tag)
+        image_tag(&self.image)
     }
 }
 
@@ -475,6 +485,13 @@ pub fn image_base(image: &str) -> &str {
     let path = image.split('@').next().unwrap_or_default();
     let last = path.rsplit('/').next().unwrap_or_default();
     last.split(':').next().unwrap_or_default()
+}
+
+/// The tag of an image, if it has one.
+pub fn image_tag(image: &str) -> Option<&str> {
+    let path = image.split('@').next().unwrap_or_default();
+    let (_, tag) = path.rsplit('/').next()?.split_once(':')?;
+    super::is_name(tag).then_some(tag)
 }
 
 /// A volume whose data is deleted with the pod, or stays on the node when the pod moves.

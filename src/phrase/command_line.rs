@@ -40,7 +40,7 @@ impl Flags {
     }
 }
 
-fn quote(value: &str) -> String {
+pub(crate) fn quote(value: &str) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "-._:/@".contains(c);
     if !value.is_empty() && value.chars().all(is_plain) {
         value.to_owned()
@@ -114,11 +114,6 @@ impl CommandLine {
     /// Runs `next` if this command succeeds.
     pub(crate) fn and(self, next: Self) -> Self {
         self.chain("&&", next)
-    }
-
-    /// Runs `next` if this command fails.
-    pub(crate) fn or(self, next: Self) -> Self {
-        self.chain("||", next)
     }
 
     /// Passes the output of this command to `next`.

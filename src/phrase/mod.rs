@@ -8,7 +8,7 @@ mod quote;
 use std::fmt::Display;
 
 pub use command_line::{CommandLine, Flags};
-pub(crate) use command_line::{kubectl, stateful_exec};
+pub(crate) use command_line::{kubectl, quote, stateful_exec};
 pub(crate) use mask::mask;
 pub use message::{Text, ToText};
 pub(crate) use message::{TextBuilder, text};

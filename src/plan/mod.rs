@@ -23,6 +23,7 @@ mod permission;
 mod phase;
 mod pod_creation;
 mod reads;
+mod recreation;
 mod relocation;
 mod resize;
 mod restart;
@@ -62,13 +63,14 @@ pub use permission::{
 };
 pub use phase::{OnFailure, OnInterruption, Outage, Phase, UndoRules};
 pub use reads::RequiredReads;
+pub use recreation::{
+    BRIDGE_LABEL, FieldChange, HeadlessService, RecreateStage, Recreation, Reselection,
+    SelectorKind, SelectorPlace, SetChange,
+};
 pub use relocation::{
     NewVolume, RelocatedClaim, Relocation, RelocationNode, Stage, Strategy, VolumeChoice,
 };
-pub use resize::{
-    CopyOptions, RecreateStage, Recreation, ResizeEffect, Resized, Resources, StorageChange,
-    VolumeChange,
-};
+pub use resize::{CopyOptions, ResizeEffect, Resized, Resources, StorageChange, VolumeChange};
 pub use restart::{PlannedState, RestartKind, Revert, RollingRestart};
 pub use run::{JournalEntry, JournalEvent, Progress, ROLES_KNOWN_FOR, Run, RunStatus, Unreadable};
 pub use sequence::{Drain, MigrateOptions, Sequence};
@@ -450,7 +452,7 @@ pub struct Plan {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[serde(rename = "absent")] // the key in stored journals and in `-o json`
     pub left_down: Vec<DownMember>,
-    /// The primary whose next pod the plan and its undo may create, in the steps of
+    /// The member whose next pod the plan and its undo may create, in the steps of
     /// [`Self::pod_created_in`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub may_create_pod: Option<PodName>,
@@ -542,11 +544,19 @@ impl Plan {
 
     /// Whether it replaces its StatefulSet with one that has another uid.
     pub fn is_recreation(&self) -> bool {
-        self.steps().any(|step| {
-            matches!(
-                step.effect,
-                Effect::Resize(ResizeEffect::Recreate(RecreateStage::Replace, _))
-            )
+        self.recreation().is_some()
+    }
+
+    /// That replacement.
+    pub fn recreation(&self) -> Option<&Recreation> {
+        self.steps().find_map(|step| {
+            if let Effect::Resize(ResizeEffect::Recreate(RecreateStage::Replace, planned)) =
+                &step.effect
+            {
+                Some(planned.as_ref())
+            } else {
+                None
+            }
         })
     }
 

@@ -1,4 +1,4 @@
-//! The steps that may create the pod of a primary in place of the StatefulSet controller.
+//! The steps that may create the pod of a member in place of the StatefulSet controller.
 //!
 //! This is no effect of its own, because a swap of PVCs needs the pod between two of its requests.
 
@@ -48,8 +48,8 @@ impl Plan {
         }
         if matches!(step.effect, Effect::Wait { .. }) {
             let Some(previous) = self.steps().take(index).last() else {
-                // The node has the out-of-service taint already.
-                return matches!(self.goal, Goal::Migrate { .. });
+                // The node has the out-of-service taint already, or the member has no pod.
+                return matches!(self.goal, Goal::Migrate { .. } | Goal::Restart { .. });
             };
             let stops = matches!(
                 previous.effect,

@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
-use super::{ObjectRef, Permission, Timeout};
+use super::{ObjectRef, Permission, RecreateStage, Recreation, Timeout};
 use crate::model::{ContainerName, PodName, WorkloadName};
 use crate::phrase::{list, quantity};
+
+/// Verbs, with the group and the resource that they apply to.
+pub(super) type Grant = (&'static [&'static str], &'static str, &'static str);
 
 /// What a run resizes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -16,7 +18,7 @@ use crate::phrase::{list, quantity};
 pub enum Resized {
     /// PVCs.
     Volumes,
-    /// A `volumeClaimTemplate`. It is immutable, so the StatefulSet is recreated.
+    /// A `volumeClaimTemplate`, or another immutable field: the StatefulSet is recreated.
     Template,
     /// CPU and memory, in the pods and in their template.
     Containers,
@@ -114,29 +116,6 @@ impl Default for CopyOptions {
     }
 }
 
-/// Everything that is needed to create a StatefulSet again after it was deleted.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Recreation {
-    /// The change of its `volumeClaimTemplate`.
-    pub volume: VolumeChange,
-    /// The `ControllerRevision` with its pod template.
-    pub revision: ObjectRef,
-    /// Its manifest without any copy of the pod template, which may contain passwords.
-    pub manifest: Value,
-}
-
-/// A stage of a recreation. Each detects its own progress.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum RecreateStage {
-    /// Sets `whenDeleted: Retain`, and waits until the StatefulSet no longer owns the PVCs.
-    RetainClaims,
-    /// Deletes the StatefulSet without its pods, and creates the new one with `OnDelete`.
-    Replace,
-    /// Reverts the temporary settings of the other stages.
-    Restore,
-}
-
 /// Requests and limits of a container, as quantities by the name of the resource.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -213,22 +192,7 @@ impl fmt::Display for ResizeEffect {
             Self::Claims { claims, bytes } => {
                 write!(f, "expand {} to {}", claim_names(claims), quantity(*bytes))
             }
-            Self::Recreate(RecreateStage::RetainClaims, _) => {
-                write!(f, "set whenDeleted: Retain on the StatefulSet")
-            }
-            Self::Recreate(RecreateStage::Replace, new) => {
-                write!(
-                    f,
-                    "recreate the StatefulSet with {}; its pods keep running",
-                    new.volume
-                )
-            }
-            Self::Recreate(RecreateStage::Restore, _) => {
-                write!(
-                    f,
-                    "restore the update strategy, the PVC retention policy and the field managers"
-                )
-            }
+            Self::Recreate(stage, planned) => f.write_str(&planned.describe(*stage)),
             Self::Pod { member, to, .. } => write!(f, "resize {member} in place to {to}"),
             Self::PodTemplate { to, .. } => {
                 write!(f, "set {to} in the template, and mark the pods as updated")
@@ -239,16 +203,9 @@ impl fmt::Display for ResizeEffect {
 
 impl ResizeEffect {
     pub(super) fn permissions(&self) -> Vec<Permission> {
-        let rules: &[(&[&'static str], &'static str, &'static str)] = match self {
+        let rules: &[Grant] = match self {
             Self::Claims { .. } => &[(&["get", "patch"], "", "persistentvolumeclaims")],
-            Self::Recreate(..) => &[
-                (
-                    &["get", "create", "patch", "delete"],
-                    "apps",
-                    "statefulsets",
-                ),
-                (&["get"], "apps", "controllerrevisions"),
-            ],
+            Self::Recreate(stage, planned) => &planned.permissions(*stage),
             Self::Pod { .. } => &[(&["get"], "", "pods"), (&["patch"], "", "pods/resize")],
             Self::PodTemplate { .. } => &[
                 (&["get", "patch"], "apps", "statefulsets"),

@@ -61,7 +61,10 @@ pub(super) const HELM_UPGRADE: &str =
 
 /// The Helm release that a Service belongs to.
 pub(super) fn helm_release(service: &Service) -> Option<&String> {
-    service.meta.annotations.get("meta.helm.sh/release-name")
+    service
+        .meta
+        .annotations
+        .get(crate::model::RELEASE_ANNOTATION)
 }
 
 /// Refuses a switchover that makes a Service differ from its chart. A failover cannot wait for the

@@ -13,6 +13,7 @@
 //!             debug        the plan for a shell on the volumes of a member, and its undo
 //!             drain        what each member on a node needs, and the plans for that
 //!             resize       the plans for larger volumes, another template, and CPU and memory
+//!             recreate     the plan for other immutable fields
 //!             checks       whether a check holds
 //! Plan     -> verified     whether the operation was tested on a real cluster of the engine
 //!             scope        whether it changes only its own StatefulSet
@@ -39,6 +40,7 @@ mod pooler;
 mod promote;
 mod reconnect;
 mod recover;
+pub mod recreate;
 mod rejected_login;
 mod resize;
 mod restart;
@@ -73,6 +75,7 @@ pub use resize::{
 };
 pub use restart::{
     Action, Cost, Restart, Schedule, cost_of_actions, outline, plan_action, select_pods,
+    upgrade_notes,
 };
 pub use scale::down::{ScaleDown, scale_down};
 pub use scale::up::{ScaleUp, scale_up};

@@ -90,6 +90,9 @@ fn validate_effect(plan: &Plan, effect: &Effect) -> Result<(), String> {
                 && ["metadata", "spec"]
                     .iter()
                     .all(|field| planned.manifest[field].is_object())
+                && planned
+                    .fields()
+                    .is_none_or(crate::plan::FieldChange::is_valid)
         }
         _ if plan.is_recreation() => false,
         Effect::SetServiceSelector { key, .. } => key == POD_NAME_LABEL,

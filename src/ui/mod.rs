@@ -12,6 +12,7 @@ mod redraw;
 mod size;
 
 use std::io::{self, IsTerminal, Write};
+use std::sync::atomic::AtomicBool;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use anstream::AutoStream;
@@ -64,6 +65,8 @@ pub struct Ui {
     err: Mutex<Sink>,
     size: Size,
     err_is_terminal: bool,
+    /// Whether standard input had data, so that answers may come from the terminal itself.
+    is_input_used: AtomicBool,
     colour: bool,
     unicode: bool,
     verbosity: Verbosity,
@@ -85,6 +88,7 @@ impl Ui {
                 Size::None
             },
             err_is_terminal: err.is_terminal(),
+            is_input_used: AtomicBool::new(false),
             // Views decide about colours; redrawing moves the cursor even without them.
             out: Mutex::new(AutoStream::always(Box::new(out))),
             err: Mutex::new(AutoStream::new(Box::new(err), err_colour)),
@@ -116,6 +120,7 @@ impl Ui {
                 rows: size::DEFAULT_ROWS,
             }),
             err_is_terminal: false,
+            is_input_used: AtomicBool::new(false),
             colour: screen.colour,
             unicode: screen.unicode,
             verbosity,

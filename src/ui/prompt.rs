@@ -1,6 +1,8 @@
 //! Prompts. They need a terminal.
 
+use std::fs::File;
 use std::io::{self, IsTerminal};
+use std::sync::atomic::Ordering;
 
 use console::Term;
 use dialoguer::{Input, Select};
@@ -65,7 +67,14 @@ impl Ui {
 
     /// Whether there is a terminal for questions and their answers.
     pub fn can_ask(&self) -> bool {
-        self.err_is_terminal && io::stdin().is_terminal()
+        let has_keyboard = io::stdin().is_terminal()
+            || self.is_input_used.load(Ordering::Relaxed) && controlling_terminal().is_ok();
+        self.err_is_terminal && has_keyboard
+    }
+
+    /// Allows questions although standard input is a pipe, because that had the command's data.
+    pub fn ask_on_controlling_terminal(&self) {
+        self.is_input_used.store(true, Ordering::Relaxed);
     }
 
     /// Prints a question except for its last line, and passes that to `read`: dialoguer redraws a
@@ -105,13 +114,22 @@ fn read_line(prompt: String, terminal: &Term) -> dialoguer::Result<String> {
     Ok(line.trim().to_owned())
 }
 
+/// The device from which `console` reads keys if standard input is no terminal. Windows has none.
+fn controlling_terminal() -> io::Result<File> {
+    File::open("/dev/tty")
+}
+
 /// Input from before a question is no answer to it.
 #[cfg(unix)]
 fn discard_pending_input() -> io::Result<()> {
-    Ok(rustix::termios::tcflush(
-        io::stdin(),
-        rustix::termios::QueueSelector::IFlush,
-    )?)
+    use rustix::termios::{QueueSelector, tcflush};
+
+    if io::stdin().is_terminal() {
+        tcflush(io::stdin(), QueueSelector::IFlush)?;
+    } else {
+        tcflush(controlling_terminal()?, QueueSelector::IFlush)?;
+    }
+    Ok(())
 }
 
 #[cfg(windows)]

@@ -4,6 +4,7 @@
 //! No pattern here has `..`, so that a new field cannot lose `--context` unnoticed.
 
 use super::{drain, restart};
+use crate::analyze::diff::{Prediction, SetDiff};
 use crate::analyze::facts::{Head, Owner, Row, Safe};
 use crate::analyze::report::{MergedFinding, Report};
 use crate::model::{Command, Objection, Remedy};
@@ -192,6 +193,32 @@ impl AddFlags for MergedFinding {
         } = self;
         why.add_flags(flags);
         next.add_flags(flags);
+        options.add_flags(flags);
+    }
+}
+
+impl AddFlags for SetDiff {
+    fn add_flags(&mut self, flags: &Flags) {
+        let Self {
+            findings,
+            namespace: _,
+            name: _,
+            engine: _,
+        } = self;
+        findings.add_flags(flags);
+    }
+}
+
+impl AddFlags for Prediction {
+    fn add_flags(&mut self, flags: &Flags) {
+        let Self {
+            options,
+            severity: _,
+            code: _,
+            subject: _,
+            message: _,
+            details: _,
+        } = self;
         options.add_flags(flags);
     }
 }

@@ -172,6 +172,7 @@ mod tests {
     #[test]
     fn the_published_schemas_are_those_of_the_output() {
         assert_published::<StatusList<'_>>("status");
+        assert_published::<crate::view::diff::DiffList<'_>>("diff");
         assert_published::<crate::view::record::Line<'_>>("event");
         assert_published::<crate::view::run_list::RunList>("history");
     }

@@ -11,6 +11,7 @@
 //! paragraphs call it themselves.
 
 pub mod candidates;
+pub mod diff;
 mod difference;
 pub mod drain;
 pub mod event;

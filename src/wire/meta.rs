@@ -17,7 +17,7 @@ const WITH_NAMES: [&str; 4] = [
     model::DATABASE_ANNOTATION,
     "kubectl-stateful.io/container",
     "kubectl-stateful.io/engine",
-    "meta.helm.sh/release-name",
+    model::RELEASE_ANNOTATION,
 ];
 
 #[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]

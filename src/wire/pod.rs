@@ -98,6 +98,8 @@ struct Container {
     readiness_probe: Option<Probe>,
     #[prost(message, optional, tag = "15")]
     security_context: Option<SecurityContext>,
+    #[prost(message, repeated, tag = "19")]
+    env_from: Vec<Ignored>,
     #[prost(message, optional, tag = "22")]
     startup_probe: Option<ProbeTiming>,
 }
@@ -190,6 +192,25 @@ struct EnvName {
     #[prost(string, tag = "2")]
     #[serde(skip_serializing)]
     value: String,
+    #[prost(message, optional, tag = "3")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value_from: Option<EnvSource>,
+}
+
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
+#[serde(default, rename_all = "camelCase")]
+struct EnvSource {
+    #[prost(message, optional, tag = "3")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    config_map_key_ref: Option<Ignored>,
+}
+
+impl EnvName {
+    fn is_from_config_map(&self) -> bool {
+        self.value_from
+            .as_ref()
+            .is_some_and(|source| source.config_map_key_ref.is_some())
+    }
 }
 
 #[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
@@ -321,6 +342,9 @@ impl From<Pod> for model::Pod {
                     .map(Into::into),
             ),
             containers: convert_all(spec.containers),
+            run_as_user: spec
+                .security_context
+                .and_then(|context| context.run_as_user),
             container_states: exact(
                 read(status.init_container_statuses, true)
                     .chain(read(status.container_statuses, false)),
@@ -427,6 +451,9 @@ impl From<Container> for model::ContainerSpec {
         Self {
             is_ready_only_as_primary: probe.contains("role:master") && !probe.contains("slave"),
             data_directory: variable.or_else(option).map(str::to_owned),
+            has_outside_settings: !raw.env_from.is_empty()
+                || raw.env.iter().any(EnvName::is_from_config_map),
+            argument_count: raw.args.len(),
             omits_replication_login: super::redis_arguments::omit_replication_login(
                 &words().collect::<Vec<_>>(),
             ),

@@ -133,7 +133,7 @@ impl Object for Pdb {
         let status = self.status.unwrap_or_default();
         snapshot.pdbs.push(model::Pdb {
             observed: status.observed_generation >= metadata.generation,
-            meta: metadata.into(),
+            meta: metadata.into_annotated(),
             has_selector: spec.selector.is_some(),
             selector: spec.selector.map(Into::into).unwrap_or_default(),
             min_available: spec.min_available.map(|value| value.to_text()),

@@ -20,7 +20,9 @@ const ANNOTATIONS: &[&str] = &[
     crate::model::DATA_SINCE_ANNOTATION,
     crate::model::FENCE_LABEL,
     crate::model::STRATEGY_ANNOTATION,
-    "meta.helm.sh/release-name",
+    crate::model::RELEASE_ANNOTATION,
+    crate::model::RENAMED_FROM_ANNOTATION,
+    super::storage::RESOURCE_POLICY,
     crate::model::PROVISIONED_BY,
     "storageclass.kubernetes.io/is-default-class",
 ];

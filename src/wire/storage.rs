@@ -12,6 +12,9 @@ use crate::phrase::name_or_quote;
 
 const STORAGE: &str = "storage";
 
+/// The annotation with which Helm keeps an object that its chart no longer has.
+pub(super) const RESOURCE_POLICY: &str = "helm.sh/resource-policy";
+
 #[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct Claim {
@@ -111,8 +114,17 @@ impl From<Claim> for model::Claim {
             .cloned();
         let is_fenced =
             status.phase == "Lost" && metadata.annotations.contains_key(model::FENCE_LABEL);
+        let is_kept = metadata.annotations.contains_key(RESOURCE_POLICY);
+        let release = metadata.annotations.get(model::RELEASE_ANNOTATION);
+        let release = release.filter(|_| !is_kept).cloned();
+        let renamed_from = metadata
+            .annotations
+            .get(model::RENAMED_FROM_ANNOTATION)
+            .cloned();
         let meta: model::Meta = metadata.into();
         Self {
+            renamed_from,
+            release,
             position,
             is_fenced,
             meta: model::Meta {

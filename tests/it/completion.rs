@@ -82,9 +82,10 @@ fn scripts_are_valid_in_their_shells() {
     }
 }
 
-const ALL: [&str; 21] = [
+const ALL: [&str; 23] = [
     "status",
     "report",
+    "diff",
     "scale-down",
     "scale-up",
     "promote",
@@ -96,6 +97,7 @@ const ALL: [&str; 21] = [
     "cleanup",
     "restart",
     "rollout",
+    "recreate",
     "resume",
     "undo",
     "history",

@@ -76,6 +76,7 @@ mod storage;
 mod troubles;
 mod troubles_clients;
 mod troubles_data;
+mod upgrades;
 mod vault;
 mod yugabytedb;
 mod zookeeper;

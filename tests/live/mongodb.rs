@@ -8,7 +8,7 @@ use serde_json::Value;
 use crate::migrate::migrate_member;
 use crate::restart::restart;
 use crate::support::{
-    Namespace, TEAM_LABEL, eventually, load_image, proves, row, rows, short, workload,
+    Namespace, TEAM_LABEL, edited, eventually, load_image, proves, row, rows, short, workload,
 };
 
 /// Prints the time of each acknowledged write, which is also its ID.
@@ -276,4 +276,39 @@ fn priorities_hidden_members_and_arbiters_of_mongodb_are_respected() {
     namespace.until("mongo", "the preferred primary", is_back);
     set.assert_has_every_write("mongo-0");
     proves(format!("the preferred primary is migrated: {done}"));
+}
+
+#[test]
+fn an_only_member_with_the_address_of_an_earlier_pod_is_reconfigured() {
+    load_image("mongodb:8.0");
+    let mut namespace = Namespace::new("mongo-address");
+    namespace.probe_timeout = Some("--probe-timeout=30s");
+    let changes = [
+        ("replicas: 3", "replicas: 1"),
+        (r#"["mongo-1.mongo:27017", "mongo-2.mongo:27017"]"#, "[]"),
+    ];
+    namespace.start(&edited(&workload("mongodb"), &changes), "mongo", 1);
+    let evaluate = |script: &str| {
+        eventually(script, || {
+            let login = ["-u", "root", "-p", "not-a-secret", "--eval", script];
+            let result = namespace.exec("mongo-0", &[&["mongosh", "--quiet"], &login[..]].concat());
+            if result.code != 0 {
+                return Err(result.combined());
+            }
+            Ok(result.stdout.trim().to_owned())
+        })
+    };
+    evaluate("db.orders.replaceOne({_id: 1}, {}, {upsert: true})");
+
+    let address = namespace.field("pod/mongo-0", "{.status.podIP}");
+    evaluate(&format!(
+        "c = rs.conf(); c.members[0].host = '{address}:27017'; rs.reconfig(c, {{force: true}})"
+    ));
+    namespace.recreate(&["mongo-0"]);
+    assert_ne!(namespace.field("pod/mongo-0", "{.status.podIP}"), address);
+
+    let cause = "is not in the configuration of its replica set";
+    namespace.type_line(&namespace.printed_cure("mongo", cause));
+    let check = "db.checks.insertOne({}); db.orders.countDocuments()";
+    assert_eq!(evaluate(check), "1");
 }

@@ -3,8 +3,8 @@
 
 use crate::migrate::migrate_member;
 use crate::support::{
-    Dialect, Job, MAY_CRASH, Method, Namespace, Oracle, TWO_MEMBERS, edited, eventually, proves,
-    workload,
+    Dialect, Job, MAY_CRASH, Method, Namespace, Oracle, Single, TWO_MEMBERS, edited, eventually,
+    proves, workload,
 };
 
 const WITHOUT_CONFIG: (&str, &str) = (
@@ -115,6 +115,27 @@ fn appendonly_from_an_edited_start_script_loses_no_key() {
     assert_eq!(send("GET key"), "kept");
 }
 
+#[test]
+fn appendonly_from_an_edited_variable_loses_no_key() {
+    let namespace = Namespace::new("redis-variable");
+    let settings = "
+apiVersion: v1
+kind: ConfigMap
+metadata: {name: db}
+data: {APPENDONLY: 'yes'}
+---";
+    let database = Single::REDIS;
+    let arguments = "args: [--save, '', --appendonly, $(APPENDONLY)]
+        envFrom: [{configMapRef: {name: db}}]";
+    let manifest = edited(&database.manifest(), &[("args: []", arguments)]);
+    database.start(&namespace, &format!("{settings}{manifest}"));
+
+    namespace.patch("configmap/db", r#"{"data": {"APPENDONLY": "no"}}"#);
+    namespace.job("restart db-0 --allow downtime");
+    assert!(cli(&namespace, "db-0", "CONFIG GET appendonly").ends_with("no"));
+    database.assert_serves(&namespace, "");
+}
+
 fn cli(namespace: &Namespace, pod: &str, words: &str) -> String {
     let output = namespace
         .exec(pod, &["sh", "-c", &format!("redis-cli -e {words}")])
@@ -167,4 +188,30 @@ fn a_cache_without_pvcs_gets_its_master_back_and_loses_its_keys_only_as_announce
         .expect("the line `data`");
     assert!(data.contains("all ") && !data.contains("kept"), "{data}");
     assert_counts_to(&namespace, "1");
+}
+
+#[test]
+fn a_server_behind_a_shell_saves_its_last_writes_in_a_restart() {
+    let namespace = Namespace::new("redis-behind-shell");
+    let database = Single::REDIS;
+    let shell = "command: [sh, -c, 'redis-server --dir /data --protected-mode no; true']";
+    database.start(
+        &namespace,
+        &edited(&database.manifest(), &[("args: []", shell)]),
+    );
+    let count = "(until [ -e /tmp/end ]; do redis-cli -e -h db INCR n >>/tmp/counted; \
+                 sleep 0.2; done; rm /tmp/end) >/dev/null 2>&1 & sleep 10";
+    namespace.exec("client", &["sh", "-c", count]).ok();
+
+    let screen = namespace.job("restart db").combined();
+    assert!(!screen.contains("warning"), "{screen}");
+    database.assert_serves(&namespace, "");
+    let end =
+        "sleep 1; touch /tmp/end; while [ -e /tmp/end ]; do sleep 0.2; done; cat /tmp/counted";
+    let counted = namespace.exec("client", &["sh", "-c", end]).ok();
+    let numbers: Vec<u64> = counted.lines().filter_map(|n| n.parse().ok()).collect();
+    assert!(
+        numbers.len() > 10 && numbers.is_sorted_by(|a, b| a < b),
+        "{numbers:?}"
+    );
 }

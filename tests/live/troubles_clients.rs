@@ -1,6 +1,6 @@
 //! Databases whose clients cannot work are cured by the printed commands alone.
 
-use crate::support::{Namespace, Single, edited, proves};
+use crate::support::{Namespace, Single, edited, eventually, proves};
 
 /// It needs quoting in a shell and in SQL.
 const NEW_PASSWORD: &str = "second's $password";
@@ -133,4 +133,72 @@ fn postgres_on_loopback_gets_its_clients_back() {
     namespace.kubectl(&["delete", "pod", "db-0"]).ok();
     namespace.type_line(&namespace.printed_cure("db", "listens only on loopback"));
     database.assert_serves(&namespace, Single::PASSWORD);
+}
+
+#[test]
+fn redis_on_loopback_gets_its_clients_back() {
+    let namespace = Namespace::new("loopback-redis");
+    let database = Single::REDIS;
+    let probe = "exec: {command: [redis-cli, ping]}, timeoutSeconds: 10";
+    let manifest = edited(&database.manifest(), &[("tcpSocket: {port: 6379}", probe)]);
+    database.start(&namespace, &manifest);
+
+    let close = ["redis-cli", "CONFIG", "SET", "bind", "127.0.0.1"];
+    namespace.exec("db-0", &close).ok();
+    namespace.follow("db", "listens only on loopback");
+    database.assert_serves(&namespace, "");
+}
+
+#[test]
+fn mariadb_on_loopback_gets_its_clients_back() {
+    let namespace = Namespace::new("loopback-mariadb");
+    let database = Single::MARIADB;
+    let probe = "exec: {command: [mysqladmin, ping, -h127.0.0.1]}, timeoutSeconds: 10";
+    let manifest = edited(&database.manifest(), &[("tcpSocket: {port: 3306}", probe)]);
+    database.start(&namespace, &manifest);
+
+    let closed = ("args: []", "args: [--bind-address=127.0.0.1]");
+    namespace.apply(&edited(&manifest, &[closed]));
+    namespace.type_line(&namespace.printed_cure("db", "listens only on loopback"));
+    database.assert_serves(&namespace, Single::PASSWORD);
+}
+
+#[test]
+fn redis_without_a_free_connection_is_restarted() {
+    let namespace = Namespace::new("clients-locked");
+    let database = Single::REDIS;
+    let probe = "exec: {command: [redis-cli, -e, ping]}, timeoutSeconds: 10";
+    let changes = [
+        ("tcpSocket: {port: 6379}", probe),
+        ("args: []", "args: [--maxclients, '3', --appendonly, 'yes']"),
+    ];
+    database.start(&namespace, &edited(&database.manifest(), &changes));
+
+    // Each client takes a connection as soon as the probes leave one free.
+    let occupy = "for n in 1 2 3; do
+           until [ -e /tmp/end ]; do
+             redis-cli -h db-0.db-hl BLPOP nothing 0; sleep 1
+           done >/dev/null 2>&1 &
+         done";
+    namespace.exec("client", &["sh", "-c", occupy]).ok();
+    let restart = eventually("the advice to restart", || {
+        let screen = namespace.screen("db");
+        let mut lines = screen.lines().map(str::trim);
+        match lines.find(|line| line.starts_with("kubectl stateful restart db-0")) {
+            Some(line) => Ok(line.to_owned()),
+            None => Err(screen),
+        }
+    });
+    namespace.exec("client", &["touch", "/tmp/end"]).ok();
+
+    let arguments = restart.strip_prefix("kubectl stateful ").unwrap();
+    let (arguments, _) = arguments.split_once(" -n ").unwrap();
+    let refused = namespace.try_job(arguments);
+    let offered = refused.stderr.split("--allow ").skip(1);
+    let words: Vec<_> = offered
+        .filter_map(|rest| rest.split_whitespace().next())
+        .collect();
+    assert!(refused.code == 4 && !words.is_empty(), "{refused:?}");
+    namespace.job(&format!("{arguments} --allow {}", words.join(",")));
+    database.assert_serves(&namespace, "");
 }

@@ -112,6 +112,20 @@ fn beside_former_claim() -> Scene {
     })
 }
 
+/// Has the sources that the examples of the book name.
+pub(crate) fn beside_sources_of_the_book() -> Scene {
+    one_member(|scene, _| {
+        crate::other_data::add_old_claim(scene, "data-old-0");
+        crate::other_data::add_old_claim(scene, "postgres-data");
+        let mut volume = local_volume("disk-7", "node-2", "Retain");
+        volume["spec"]["claimRef"] = json!({"namespace": "old", "name": "data", "uid": "gone"});
+        scene.add("persistentvolumes", volume);
+        let status = json!({"readyToUse": true, "restoreSize": "20Gi"});
+        let snapshot = json!({"metadata": {"name": "nightly"}, "status": status});
+        scene.add("volumesnapshots", snapshot);
+    })
+}
+
 fn set_files(scene: &Scene, volume: &str, files: &str) {
     scene.patch(volume, json!({"metadata": {"annotations": {FILES: files}}}));
 }

@@ -252,6 +252,8 @@ pub(crate) struct Cluster {
     pub(crate) earlier_logins: Vec<String>,
     /// What each server has written to its log file.
     pub(crate) log_file: &'static str,
+    /// How many more requests for a log find that the runtime has removed its container.
+    pub(crate) removed_logs: u32,
     /// The output of the probe for the preconditions of a plan.
     pub(crate) preconditions: &'static str,
     /// If it is set, helper pods run, and log this line.
@@ -281,6 +283,7 @@ impl Cluster {
             clients: "",
             earlier_logins: Vec::new(),
             log_file: "",
+            removed_logs: 0,
             preconditions: "login works\nend\n",
             helper_log: None,
             objects: BTreeMap::new(),

@@ -81,3 +81,17 @@ fn a_volume_of_another_user_gets_an_fs_group_and_then_a_new_owner() {
         "kubectl stateful adopt db-0 --from pvc/data-db-0 --chown -n shop"
     );
 }
+
+#[test]
+fn a_log_that_a_restart_has_just_removed_is_read_again() {
+    let scene = Scene::new("db", "postgres:17", 1);
+    crash(&scene, "db-0", "");
+    scene.cluster(|cluster| cluster.removed_logs = 1);
+    let report = scene.status("db").to_string();
+    assert!(!report.contains("unable to retrieve"), "{report}");
+
+    let requests = scene.requests();
+    let logs = requests.iter().filter(|one| one.path.ends_with("/log"));
+    let instances: Vec<_> = logs.map(|one| one.parameter("previous")).collect();
+    assert_eq!(instances, [Some("true"); 2]);
+}

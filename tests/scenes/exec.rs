@@ -40,9 +40,9 @@ impl Call {
 
     /// Whether it makes the server of an evicted pod stop cleanly.
     pub(crate) fn is_shutdown(&self) -> bool {
-        self.argv
-            .get(2)
-            .is_some_and(|script| script.contains("stopping*) kill -INT"))
+        self.argv.get(2).is_some_and(|script| {
+            script.contains("stopping*) kill -INT") || script.contains("kill -TERM \"$server\"")
+        })
     }
 
     /// Whether it tests the preconditions of a plan.

@@ -146,6 +146,7 @@ mod tenant_journal;
 mod tenant_owner;
 mod tenant_quote;
 mod tenant_secrets;
+mod upgrades;
 mod vault;
 mod wal_archive;
 mod watch;

@@ -124,6 +124,13 @@ fn a_node_with_the_local_volume_of_another_namespace_is_not_free() {
         output.contains("StatefulSet in namespace shop"),
         "{output:?}"
     );
+
+    // With all namespaces, the volume is named as one that stays. Without it, the node is free.
+    let hint = output.stderr.split('`').nth(1).unwrap();
+    let output = scene.shell(&format!("{hint} --yes")).expect_exit(4);
+    assert!(output.contains("does not move: pvc/wiki-db"), "{output:?}");
+    scene.cluster(|cluster| cluster.remove("persistentvolumes/wiki-db"));
+    scene.shell(&format!("{hint} --yes")).expect_exit(0);
 }
 
 #[test]

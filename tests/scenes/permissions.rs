@@ -172,8 +172,8 @@ fn the_roles_to_apply_combine_the_documented_ones() {
         file,
         "operate",
         &roles(
-            "status change preflight journal scale-down promote restart resize snapshots failover \
-             copy migrate",
+            "status change preflight journal scale-down promote restart resize recreate snapshots \
+             failover copy migrate",
         ),
     );
     let mut cluster = roles(
@@ -325,6 +325,21 @@ fn rollouts_need_exactly_the_documented_role() {
     crate::restart::change_image(&scene, "q", "busybox:1.38", "three");
     let required = checked_permissions(&scene, "kubectl stateful rollout q --allow unknown-role");
     generate("restart", &(&required - &documented(&CHANGE)));
+}
+
+#[test]
+fn recreate_needs_exactly_the_documented_role() {
+    let scene = crate::upgrades::before_upgrade();
+    scene
+        .shell("kubectl-stateful recreate -f upgrade.yaml -n shop --yes")
+        .expect_exit(0);
+    let mut required = scene.permissions();
+    // For a new governing Service, and the PVCs of a new claim template.
+    for verb in ["get", "create", "delete"] {
+        required.insert(Permission::new(verb, "", "persistentvolumeclaims", ""));
+    }
+    required.insert(Permission::new("create", "", "services", ""));
+    generate("recreate", &(&required - &documented(&CHANGE)));
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::exec::prints;
+use crate::exec::{Answer, Call, fails, prints, refuses};
 use crate::postgres::on_three_nodes;
 use crate::recorded;
 use crate::report::finding;
@@ -19,22 +19,24 @@ fn redis(sections: &'static str, entries: &'static str) -> Scene {
         "statefulsets/redis",
         json!({"metadata": {"annotations": null}}),
     );
-    scene.exec(move |_, call| {
-        let files = "== dir\ndir\n/data\n== dbfilename\ndbfilename\ndump.rdb\n";
-        let mut state = recorded(&format!("redis/7.0.15/healthy-{}.txt", call.pod))
-            .replace("10.102.131.9", "10.0.0.2")
-            .replace("10.102.129.9", "10.0.0.3")
-            .replace("== end", &format!("{files}{sections}== end"));
-        if call.argv[2].contains("== configuration") {
-            state += "\n== configuration\n";
-            if call.ordinal() == 0 {
-                state += entries;
-            }
-            state += "== end\n";
-        }
-        prints(state)
-    });
+    scene.exec(move |_, call| answer(call, sections, entries));
     scene
+}
+
+fn answer(call: &Call, sections: &str, entries: &str) -> Option<Answer> {
+    let files = "== dir\ndir\n/data\n== dbfilename\ndbfilename\ndump.rdb\n";
+    let mut state = recorded(&format!("redis/7.0.15/healthy-{}.txt", call.pod))
+        .replace("10.102.131.9", "10.0.0.2")
+        .replace("10.102.129.9", "10.0.0.3")
+        .replace("== end", &format!("{files}{sections}== end"));
+    if call.argv[2].contains("== configuration") {
+        state += "\n== configuration\n";
+        if call.ordinal() == 0 {
+            state += entries;
+        }
+        state += "== end\n";
+    }
+    prints(state)
 }
 
 /// Asserts that a plan has effects with these texts, in this order.
@@ -244,4 +246,31 @@ fn edits_and_a_replication_password_are_named_as_lost() {
         !plan.contains("EXCHANGED") && !plan.contains("NOT carried"),
         "{plan}"
     );
+}
+
+#[test]
+fn a_failover_continues_if_the_memory_of_its_candidate_cannot_be_saved() {
+    let scene = redis(AS_STARTED, "");
+    scene.exec(|_, call| {
+        if call.ordinal() == 0 {
+            return fails("Could not connect to Redis at 127.0.0.1:6379: Connection refused");
+        }
+        if call.argv[2].contains("start:keys $keys") {
+            return refuses("cannot write /data");
+        }
+        let mut answer = answer(call, AS_STARTED, "")?;
+        answer.stdout = answer
+            .stdout
+            .replace("master_link_status:up", "master_link_status:down")
+            .replace(
+                "== configuration\n",
+                &format!("== configuration\n{IN_MEMORY}"),
+            );
+        Some(answer)
+    });
+    let line = "promote redis --failover --to 1 --accept-loss any --yes";
+    let run = scene.start(&line.split(' ').collect::<Vec<_>>());
+    run.wait_for_text("could not save the unsaved configuration of redis-1");
+    run.wait_for_text("[2/");
+    run.interrupt();
 }

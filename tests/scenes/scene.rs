@@ -230,6 +230,11 @@ impl Scene {
         unexpected.is_empty().then_some(output)
     }
 
+    /// Writes a file into the directory of [`Self::shell`], and returns its path.
+    pub(crate) fn file(&self, name: &str, content: &str) -> String {
+        self.home.file(name, content).display().to_string()
+    }
+
     /// Starts the program.
     pub(crate) fn start(&self, args: &[&str]) -> Running {
         Running::start(self.program(args))

@@ -414,6 +414,12 @@ fn serve_object(
             let evicted = get_object(cluster, &path).and_then(|pod| check_eviction(cluster, pod));
             evicted.and_then(|()| cluster.delete(&path, &options["preconditions"], grace(options)))
         }
+        (&Method::GET, "log") if cluster.removed_logs > 0 => {
+            cluster.removed_logs -= 1;
+            Ok(json!(
+                "unable to retrieve container logs for containerd://1"
+            ))
+        }
         (&Method::GET, "log") => get_object(cluster, &path).map(|pod| {
             cluster
                 .helper_log

@@ -150,6 +150,22 @@ fn variables_of_a_member_key_caches_and_foreign_servers_are_named() {
 }
 
 #[test]
+fn a_named_key_cache_of_mysql_is_named() {
+    let set = start_with_data(&MYSQL);
+    let lost = || {
+        let keys = set
+            .configuration(0)
+            .keys_with(|entry| entry.place == Place::Memory && entry.applies == Applies::Never);
+        entry_names(&keys)
+    };
+    let name = "named_key_caches".to_owned();
+    sql(&set, 0, "SET @@GLOBAL.key_buffer_size = 1048576");
+    assert!(!lost().contains(&name));
+    sql(&set, 0, "SET GLOBAL hot.key_buffer_size = 1048576");
+    assert!(lost().contains(&name));
+}
+
+#[test]
 fn events_move_unchanged_and_without_transactions_and_a_failover_prints_their_command() {
     let enabled = "SELECT EVENT_NAME, DEFINER, CHARACTER_SET_CLIENT, SQL_MODE
         FROM information_schema.events WHERE STATUS = 'ENABLED' AND @@event_scheduler = 'ON'";

@@ -22,6 +22,7 @@ pub mod scheduling;
 pub(super) mod separation;
 pub(super) mod state;
 pub(super) mod unchecked;
+pub mod upgrade;
 pub(super) mod verdict;
 
 pub use reach::{NodeIndex, Reach};

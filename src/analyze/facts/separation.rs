@@ -102,11 +102,7 @@ fn place_of<'a>(
     topology: &'a Topology,
 ) -> Option<Place<'a>> {
     let pod = ordinal.pod?;
-    let name = engines::container(engine, context.workload, pod, None)?;
-    let container = pod
-        .containers
-        .iter()
-        .find(|container| container.name == name)?;
+    let container = engines::server(engine, context.workload, pod)?;
     let path = match topology.member(&ordinal.name).and_then(reported_path) {
         Some(path) => path,
         None => presumed_path(container, topology)?,

@@ -260,12 +260,8 @@ impl<'a> Troubled<'_, 'a> {
     }
 
     pub(super) fn server(&self) -> Option<&'a ContainerSpec> {
-        let pod = self.ordinal.pod?;
         let engine = engines::by_name(self.engine)?;
-        let name = engines::container(engine, self.set.workload, pod, None)?;
-        pod.containers
-            .iter()
-            .find(|container| container.name == name)
+        engines::server(engine, self.set.workload, self.ordinal.pod?)
     }
 
     /// The path of the server's PVC, if there is only one.

@@ -124,6 +124,9 @@
 - codes: [on-delete-pending, rollout-order]
   options:
     - delete the pods one at a time, each only while it is safe to stop; an operator does that itself
+- codes: [template-incompatible]
+  options:
+    - put the previous image and user back into the template => rollout history statefulset/{set} -n {ns}
 - codes: [set-deleting]
   options:
     - "save the data: the deletion cannot be undone => get pvc -n {ns}"

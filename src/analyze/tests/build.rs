@@ -146,6 +146,8 @@ pub(crate) fn mk_claim(name: &str, volume: &str) -> Claim {
     let mut meta = meta(name);
     meta.labels = labels(&[("app", "db")]);
     Claim {
+        release: None,
+        renamed_from: None,
         is_exchanged: false,
         is_fenced: false,
         position: None,

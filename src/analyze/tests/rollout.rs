@@ -64,6 +64,20 @@ fn a_rollout_blocked_by_a_pod_of_an_old_revision_suggests_the_rollout() {
 }
 
 #[test]
+fn a_pod_from_before_a_renamed_claim_template_blocks_the_rollout() {
+    let cluster = TestCluster::with(|cluster| {
+        changed(cluster, &[1, 2]);
+        cluster.pod(0).claims[0].0 = "former".to_owned();
+    });
+    let finding = cluster.finding(Code::RolloutStuck);
+    assert_eq!(
+        finding.message.to_string(),
+        "pod/db-0 blocks the rollout of db: it lacks the volume of a claim template"
+    );
+    assert_eq!(commands(&finding), ["kubectl stateful resume db -n shop"]);
+}
+
+#[test]
 fn a_rollout_whose_new_revision_fails_names_the_last_good_revision() {
     let cluster = TestCluster::with(|cluster| {
         changed(cluster, &[2]);

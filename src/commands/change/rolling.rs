@@ -371,6 +371,7 @@ impl Rolling<'_> {
             ));
         }
         if members > 0 {
+            notes.extend(planner::upgrade_notes(&situation, &self.restart));
             if self.restart.rolling.changes_startup && situation.is_alone() {
                 notes.push(CHANGED_START.into());
             } else {
@@ -668,7 +669,11 @@ fn unplanned(action: &Action) -> Failure {
         Action::Recreate => "the StatefulSet has its old template again: another user or \
                              controller created it first, or the API server refused the new one"
             .to_owned(),
-        Action::Restart { .. } | Action::Switchover { .. } | Action::Release | Action::Expand => {
+        Action::CreatePod(_)
+        | Action::Restart { .. }
+        | Action::Switchover { .. }
+        | Action::Release
+        | Action::Expand => {
             format!(
                 "the cluster has changed, and the next action is not in the confirmed plan: \
                  {action}"

@@ -10,7 +10,7 @@ use crate::failure::{Failure, FailureKind};
 use crate::journal::{JournalLocation, Journals};
 use crate::model::{Objection, PodName, Snapshot};
 use crate::phrase::{kubectl, text};
-use crate::plan::{Plan, StorageChange, Summary, WorkloadRef};
+use crate::plan::{Plan, SetChange, StorageChange, Summary, WorkloadRef};
 use crate::planner::{self, Migrate, Refusal};
 
 impl Rolling<'_> {
@@ -45,7 +45,8 @@ impl Rolling<'_> {
         }
 
         let set = &WorkloadRef::of(workload);
-        let recreation = recreate::read(cluster, set, &storage.volume).await?;
+        let change = SetChange::Volume(storage.volume.clone());
+        let recreation = recreate::read(cluster, set, change).await?;
         let competitors =
             recreate::competing_controllers(cluster, set, &workload.template.labels).await?;
         let situation = self.input.situation(snapshot, self.criteria)?;

@@ -90,5 +90,6 @@ pub(super) const ENGINE: Engine = Engine {
     },
     peer_ports: &[7000],
     log_files: Some("/var/log/cassandra/system.log"),
+    upgrades: super::upgrades::CASSANDRA,
     ..Engine::UNKNOWN
 };

@@ -82,5 +82,6 @@ pub(super) const ENGINE: Engine = Engine {
     operations: operations::OPERATIONS,
     fixed_settings: FixedSettings::JVM,
     peer_ports: &[9300],
+    upgrades: super::upgrades::ELASTICSEARCH,
     ..Engine::UNKNOWN
 };

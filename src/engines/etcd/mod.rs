@@ -71,5 +71,6 @@ pub(super) const ENGINE: Engine = Engine {
         ..AdditionMethod::VERIFIED
     },
     peer_ports: &[2380],
+    upgrades: super::upgrades::ETCD,
     ..Engine::UNKNOWN
 };

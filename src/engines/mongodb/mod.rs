@@ -100,6 +100,7 @@ pub(super) const ENGINE: Engine = Engine {
     peer_ports: &[27017],
     log_files: Some("/var/log/mongodb/mongod.log /var/log/mongodb-mms-automation/mongodb.log"),
     data_format: Some(DataFormat::Files),
+    upgrades: super::upgrades::MONGODB,
     ..Engine::UNKNOWN
 };
 

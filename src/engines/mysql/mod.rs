@@ -125,6 +125,7 @@ pub(super) const MYSQL: Engine = Engine {
         "/var/log/mysql/error.log /var/log/mysqld.log /var/lib/mysql/*.err \
          /var/lib/mysql/*error.log",
     ),
+    upgrades: super::upgrades::MYSQL,
     ..Engine::UNKNOWN
 };
 
@@ -144,6 +145,7 @@ pub(super) const MARIADB: Engine = Engine {
     },
     // It uses those of MySQL.
     operations: Operations::NONE,
+    upgrades: super::upgrades::MARIADB,
     ..MYSQL
 };
 

@@ -83,6 +83,7 @@ pub(super) const ENGINE: Engine = Engine {
     },
     peer_ports: &[5432, 8008],
     log_files: postgres::ENGINE.log_files,
+    upgrades: super::upgrades::POSTGRES,
     ..Engine::UNKNOWN
 };
 

@@ -108,6 +108,7 @@ pub(super) const ENGINE: Engine = Engine {
     log_files: Some(
         r#""$PGDATA"/log/* "$PGDATA"/pg_log/* "$PGDATA"/../pg_log/* /var/log/postgresql/*.log"#,
     ),
+    upgrades: super::upgrades::POSTGRES,
     ..Engine::UNKNOWN
 };
 

@@ -75,5 +75,6 @@ pub(super) const ENGINE: Engine = Engine {
     addition: AdditionMethod::by_template_or("rabbitmqctl join_cluster"),
     peer_ports: &[4369, 25672],
     log_files: Some("/var/log/rabbitmq/rabbit@*.log"),
+    upgrades: super::upgrades::RABBITMQ,
     ..Engine::UNKNOWN
 };

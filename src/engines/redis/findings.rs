@@ -129,8 +129,7 @@ fn min_replicas_unmet(probed: &ProbedPod<'_>, server: &Server) -> Option<Finding
 
 fn persistence_failed(probed: &ProbedPod<'_>, server: &Server) -> Option<Finding> {
     let operation = server.failed_to_write?;
-    let why = "the data on disk is outdated; by default, the server refuses writes in this state \
-               (MISCONF)";
+    let why = "the data on disk is outdated; by default, writes fail (MISCONF)";
     Some(
         pod_finding(
             Severity::Critical,

@@ -78,6 +78,7 @@ pub(super) const ENGINE: Engine = Engine {
         reconnect: persistence::after_start,
         risk: resync::restart_risk,
         member_notes: consumers::restart_notes,
+        shutdown: Some(include_str!("pass-stop-signal.sh")),
         ..Restart::PLAIN
     },
     promoter: Some(Promoter {
@@ -119,5 +120,6 @@ pub(super) const ENGINE: Engine = Engine {
     },
     peer_ports: &[6379, 16379, 26379],
     log_files: Some("/var/log/redis/*.log /data/redis*.log"),
+    upgrades: super::upgrades::REDIS,
     ..Engine::UNKNOWN
 };

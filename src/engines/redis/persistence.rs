@@ -81,7 +81,11 @@ pub(super) fn mode_change(
         .container_states
         .iter()
         .any(|state| !state.init && state.restarts > 0);
-    if is_outdated || has_restarted {
+    let has_outside_settings = pod
+        .containers
+        .iter()
+        .any(|container| container.has_outside_settings);
+    if is_outdated || has_restarted || has_outside_settings {
         ModeChange::Possible
     } else {
         ModeChange::NoSign

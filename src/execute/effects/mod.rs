@@ -116,6 +116,22 @@ fn remove(object: &mut Value, pointer: &str, field: &str) -> Option<Value> {
     object.pointer_mut(pointer)?.as_object_mut()?.remove(field)
 }
 
+/// The volume mounts and devices of all containers in the spec of a pod.
+fn mounts(spec: &mut Value) -> Vec<&mut Value> {
+    fn lists<'v>(object: &'v mut Value, names: [&str; 2]) -> Vec<&'v mut Value> {
+        let fields = object.as_object_mut().into_iter().flatten();
+        let lists = fields.filter(|(name, _)| names.contains(&name.as_str()));
+        lists
+            .filter_map(|(_, list)| list.as_array_mut())
+            .flatten()
+            .collect()
+    }
+    lists(spec, ["containers", "initContainers"])
+        .into_iter()
+        .flat_map(|container| lists(container, ["volumeMounts", "volumeDevices"]))
+        .collect()
+}
+
 /// Reads until something is found; `None` after `limit`. It is for waits of milliseconds while a
 /// member is down, which another attempt of the whole step would prolong.
 async fn poll<T>(

@@ -1,8 +1,9 @@
-//! Creates the pod of a primary for which the StatefulSet controller would wait forever.
+//! Creates the pod of a member for which the StatefulSet controller would wait forever.
 //!
 //! With `OrderedReady`, the controller stops at the first pod that is not ready. That may be a
-//! replica whose probe needs the primary, or a fenced one. The controller manages any pod with its
-//! owner reference, whichever user has created it.
+//! replica whose probe needs the primary, or a fenced one. With any policy, it stops at a pod that
+//! lacks the volume of a claim template. It manages any pod with its owner reference, whichever
+//! user has created it.
 //! <https://kubernetes.io/docs/concepts/workloads/controllers/statefulset/#deployment-and-scaling-guarantees>
 
 use k8s_openapi::api::apps::v1::StatefulSet;
@@ -10,7 +11,7 @@ use k8s_openapi::api::core::v1::Pod;
 use serde_json::{Value, json};
 
 use super::hold::is_held_down;
-use super::{elements, ownership, remove, statefulset};
+use super::{elements, mounts, ownership, remove, statefulset};
 use crate::cluster::{Cluster, ClusterError, Stored};
 use crate::execute::preflight::Set;
 use crate::model::{PodName, RELOCATION_TAINT, REVISION_LABEL, split_ordinal};
@@ -66,10 +67,9 @@ impl<'a> BlockedMember<'a> {
 
         // Older controllers stop at a held pod even with `Parallel`.
         let is_ordered = set.json()["spec"]["podManagementPolicy"] != "Parallel";
-        let Some(awaited) = lower_pods
-            .iter()
-            .find(|pod| is_held_down(pod) || (is_ordered && !pod.is_ready()))
-        else {
+        let Some(awaited) = lower_pods.iter().find(|pod| {
+            is_held_down(pod) || (is_ordered && !pod.is_ready()) || lacks_volume(pod, &set)
+        }) else {
             return Ok(None);
         };
         let awaited = awaited.name().to_owned();
@@ -96,11 +96,19 @@ impl<'a> BlockedMember<'a> {
         let admitted = pods.dry_run_create(&manifest).await?;
 
         let template = &self.set.json()["spec"]["template"];
-        if !self
-            .lower_pods
-            .iter()
-            .any(|existing| is_like(&admitted, existing, template))
-        {
+        let is_model = |existing: &Stored<Pod>| {
+            if !lacks_volume(existing, &self.set) {
+                return is_like(&admitted, existing, template);
+            }
+            let has_same_revision =
+                admitted.label(REVISION_LABEL) == existing.label(REVISION_LABEL);
+            let [new, existing] = [&admitted, existing].map(without_recreated_fields);
+            (has_same_revision || self.set.is_on_delete())
+                && new
+                    .zip(existing)
+                    .is_some_and(|(new, old)| is_like(&new, &old, template))
+        };
+        if !self.lower_pods.iter().any(is_model) {
             let why = "it would differ from the pods of the lower ordinals";
             return Err(ClusterError::Conflict(why.to_owned()));
         }
@@ -108,6 +116,33 @@ impl<'a> BlockedMember<'a> {
             .create_pod(manifest)
             .await
     }
+}
+
+fn lacks_volume(pod: &Stored<Pod>, set: &Stored<StatefulSet>) -> bool {
+    elements(&set.json()["spec"]["volumeClaimTemplates"]).any(|template| {
+        let mut volumes = elements(&pod.json()["spec"]["volumes"]);
+        volumes.all(|volume| volume["name"] != template["metadata"]["name"])
+    })
+}
+
+/// A pod without what `recreate` changes: its own PVCs, the names of their mounts, its subdomain
+/// and its revision.
+fn without_recreated_fields(pod: &Stored<Pod>) -> Option<Stored<Pod>> {
+    let mut json = pod.json().clone();
+    remove(&mut json, "/metadata/labels", REVISION_LABEL);
+    remove(&mut json, "/spec", "subdomain");
+    let is_own = |volume: &mut Value| {
+        let claim = volume["persistentVolumeClaim"]["claimName"].as_str();
+        claim.is_some_and(|claim| claim.ends_with(pod.name()))
+    };
+    let volumes = json["spec"]["volumes"].as_array_mut()?;
+    let own: Vec<Value> = volumes.extract_if(.., is_own).collect();
+    for mount in mounts(&mut json["spec"]) {
+        if own.iter().any(|volume| volume["name"] == mount["name"]) {
+            mount["name"] = json!("");
+        }
+    }
+    Stored::decode(json)
 }
 
 /// Whether a new pod differs from an existing one only in its identity.

@@ -53,6 +53,7 @@ pub(super) const PROVISIONER: &str = "volume.kubernetes.io/storage-provisioner";
 const BINDING_ANNOTATIONS: &[&str] = &[
     BIND_COMPLETED,
     DATA_SINCE_ANNOTATION,
+    crate::model::RENAMED_FROM_ANNOTATION,
     POSITION_ANNOTATION,
     BOUND_BY_CONTROLLER,
     FENCE_LABEL,

@@ -45,7 +45,7 @@ pub(in crate::execute) async fn advance(
             Ok(StageProgress::Done)
         }
         ResizeEffect::Recreate(stage, planned) => {
-            recreate::advance(cluster, set, plan.original_run(), *stage, planned, mode).await
+            Box::pin(recreate::advance(cluster, plan, *stage, planned, mode)).await
         }
         ResizeEffect::Pod {
             member,

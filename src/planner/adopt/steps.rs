@@ -298,7 +298,7 @@ impl Planning<'_> {
     fn swap(&self, volume: &Volume) -> Step {
         let old = self.current.map(|current| ObjectRef::of(&current.meta));
         let new = Some(ObjectRef::of(&volume.meta));
-        let back = self.effect(AdoptionStage::Swap {
+        let undo = self.effect(AdoptionStage::Swap {
             from: new.clone(),
             to: old.clone(),
             bytes: self.claim.requested_bytes,
@@ -308,7 +308,7 @@ impl Planning<'_> {
             to: new,
             bytes: None,
         });
-        Step::idempotent(swap, undo_by(back), BIND_TIMEOUT)
+        Step::idempotent(swap, undo_by(undo), BIND_TIMEOUT)
     }
 
     fn helper(&self, volume: WholeVolume, description: &str, operation: Operation) -> Effect {
@@ -560,14 +560,14 @@ impl Planning<'_> {
         }
 
         // A `rebuild` that the user types would be the latest run.
-        let back = if self.replicas_to_rebuild().is_empty() {
+        let undo = if self.replicas_to_rebuild().is_empty() {
             situation.command("undo", "")
         } else {
             situation.command("undo", &format!(" --run {run}"))
         };
         Some(text!(
             "{} returns to the replaced volume, until {} deletes it",
-            back,
+            undo,
             situation.cleanup_command()
         ))
     }

@@ -10,19 +10,16 @@ mod fit;
 use jiff::Timestamp;
 
 use super::objections::{check_not_deleting, check_required_reads, check_rollout};
-use super::{Action, Restart, Schedule, Situation};
-use crate::model::{Claim, ClaimPolicy, ClaimTemplate, Objection, PodName, Rule};
+use super::{Action, Restart, Schedule, Situation, recreate};
+use crate::model::{Claim, ClaimTemplate, Objection, PodName, Rule};
 use crate::phrase::{Text, list, quantity, text};
-use crate::plan::{
-    AppliedWhen, Effect, Goal, OnFailure, Phase, Plan, RecreateStage, Recreation, ResizeEffect,
-    Resized, RestartKind, Reversal, RunId, Step, StorageChange, Summary, Timeout, Undo,
-};
+use crate::plan::{Plan, Recreation, RestartKind, RunId, StorageChange, Timeout};
 pub use containers::{ContainerResize, ContainerSizes, resize_containers};
 pub(super) use expansion::{has_grown, is_expanded, needs_remount, plan_expansion};
 pub use fit::{check_fit, usage_probe};
 
 /// The timeout for a controller to react.
-const CONTROLLER_TIMEOUT: Timeout = Timeout::seconds(120);
+pub(super) const CONTROLLER_TIMEOUT: Timeout = Timeout::seconds(120);
 
 fn template<'a>(situation: &Situation<'a>, storage: &StorageChange) -> Option<&'a ClaimTemplate> {
     situation
@@ -124,7 +121,7 @@ pub(super) fn outline(
         objections.extend(expansion::objections(situation, storage));
     }
     if recreates {
-        for mut objection in recreation_objections(situation) {
+        for mut objection in recreate::objections(situation) {
             if is_expansion {
                 let alternative = "--only-pvcs expands the volumes without the template";
                 objection.fix = Some(match objection.fix {
@@ -168,7 +165,7 @@ pub(super) fn outline(
 
 /// Refuses a StatefulSet that an operator would change back. `field` returns the place of the
 /// `setting` in its resource.
-fn check_operator(
+pub(super) fn check_operator(
     situation: &Situation<'_>,
     setting: &str,
     field: fn(&crate::analyze::facts::Owner) -> Option<String>,
@@ -189,7 +186,7 @@ fn check_operator(
 }
 
 /// Refuses if Argo CD or Flux would revert the StatefulSet, with this `risk`.
-fn check_gitops(situation: &Situation<'_>, risk: &str) -> Option<Objection> {
+pub(super) fn check_gitops(situation: &Situation<'_>, risk: &str) -> Option<Objection> {
     let owner = situation
         .database
         .head
@@ -209,7 +206,7 @@ fn check_gitops(situation: &Situation<'_>, risk: &str) -> Option<Objection> {
 }
 
 /// Refuses while pods differ from their template, or that is not known yet.
-fn check_revision(situation: &Situation<'_>) -> Option<Objection> {
+pub(super) fn check_revision(situation: &Situation<'_>) -> Option<Objection> {
     if let Some(rollout) = check_rollout(situation) {
         return Some(rollout);
     }
@@ -219,35 +216,6 @@ fn check_revision(situation: &Situation<'_>) -> Option<Objection> {
     let reason = "the controller has not observed the latest change";
     let rule = "the revision must be known";
     Some(Rule::NotObserved.transient(reason).requirement(rule))
-}
-
-fn recreation_objections(situation: &Situation<'_>) -> Vec<Objection> {
-    let mut objections = Vec::from_iter(check_revision(situation));
-    objections.extend(check_gitops(
-        situation,
-        "with the old template it may replace the StatefulSet together with its pods",
-    ));
-    if situation.workload.when_scaled == ClaimPolicy::Delete {
-        let risk = "a tool that creates the StatefulSet meanwhile, with fewer replicas or none \
-                    set, deletes volumes";
-        objections.push(
-            Rule::Gitops
-                .permanent("its PVCs are deleted on scale-down (whenScaled: Delete)")
-                .requirement(risk)
-                .fix("suspend all tools that apply its manifest"),
-        );
-    }
-
-    let finalizers = &situation.workload.meta.finalizers;
-    if !finalizers.is_empty() {
-        let reason = format!("the StatefulSet has the finalizer {}", list(finalizers));
-        objections.push(
-            Rule::Owner
-                .permanent(reason)
-                .requirement("its controller may clean up when the StatefulSet is deleted"),
-        );
-    }
-    objections
 }
 
 /// Plans the recreation of the StatefulSet. `competitors` are the other controllers whose selectors
@@ -263,58 +231,11 @@ pub fn plan_recreation(
     id: RunId,
     now: Timestamp,
 ) -> Result<Plan, Objection> {
-    if !competitors.is_empty() {
-        let reason = format!("the selector of {} matches the pods too", list(competitors));
-        let objection = Rule::Owner
-            .permanent(reason)
-            .requirement("no other controller may adopt the orphaned pods or their revision");
+    if let Some(objection) = recreate::check_competitors(competitors) {
         return Err(objection.fix("--only-pvcs changes the volumes without the template"));
     }
-
-    let effect =
-        |stage| Effect::Resize(ResizeEffect::Recreate(stage, Box::new(recreation.clone())));
-    let step = |stage, undo| {
-        Step::idempotent(
-            effect(stage),
-            undo,
-            restart.rolling.step_timeout.unwrap_or(CONTROLLER_TIMEOUT),
-        )
-    };
-    let by = Box::new(Reversal {
-        effect: effect(RecreateStage::Restore),
-        applied_when: AppliedWhen::Idempotent,
-        ensures: Vec::new(),
-    });
-    let mut steps = Vec::new();
-    if situation.workload.when_deleted == ClaimPolicy::Delete {
-        steps.push(step(RecreateStage::RetainClaims, Undo::Reverse(by.clone())));
-    }
-
-    let why = "`resize` or `migrate` changes the volumes and the template again".to_owned();
-    let replace = step(
-        RecreateStage::Replace,
-        Undo::PointOfNoReturn {
-            by,
-            why: why.into(),
-        },
-    );
-    let restore = step(
-        RecreateStage::Restore,
-        Undo::NotNeeded {
-            why: "the settings were temporary".to_owned(),
-        },
-    );
-    steps.extend([replace, restore]);
-
-    Ok(Plan {
-        summary: Summary::of_result("for about a second, a pod that fails is not replaced"),
-        // The first check of the undo refuses if the StatefulSet is deleted.
-        phases: vec![Phase {
-            on_failure: OnFailure::RollBack,
-            ..Phase::of(steps)
-        }],
-        ..situation.plan(id, now, Goal::Resize(Resized::Template), Vec::new())
-    })
+    let plan = recreate::plan(situation, recreation, id, now);
+    Ok(plan.with_step_timeout(restart.rolling.step_timeout))
 }
 
 /// What the user must know or do after a change of the volumes.

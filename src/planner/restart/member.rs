@@ -173,7 +173,9 @@ pub(in crate::planner) fn replace(
     ensures.extend(rejoined_when);
 
     let as_primary = as_primary && is_awaited;
-    if as_primary && hold::may_wait_for_lower_ordinal(situation, member, None) {
+    if as_primary && hold::may_wait_for_lower_ordinal(situation, member, None)
+        || is_awaited && is_behind_outdated_volumes(situation, member)
+    {
         plan.may_create_pod = Some(member.clone());
         // No later step creates the pod.
         ensures.push(Check::Set(SetHas::Pods(vec![member.clone()])));
@@ -224,6 +226,52 @@ pub(in crate::planner) fn replace(
     } else {
         plan
     })
+}
+
+/// The members without a pod for which [`is_behind_outdated_volumes`] holds.
+pub(super) fn blocked_members(situation: &Situation<'_>) -> Vec<PodName> {
+    let rows = situation.database.rows.iter();
+    rows.filter(|row| row.wanted && row.state == PodState::Missing)
+        .filter(|row| is_behind_outdated_volumes(situation, &row.pod))
+        .map(|row| row.pod.clone())
+        .collect()
+}
+
+/// Plans the creation of such a pod. It may need other members to become ready, so the next action
+/// waits for that.
+pub(super) fn plan_creation(
+    situation: &Situation<'_>,
+    member: &PodName,
+    id: RunId,
+    now: Timestamp,
+) -> Plan {
+    let description = format!("wait for pod/{member} to exist");
+    let undo = Undo::not_needed("the StatefulSet should have this pod");
+    let wait = Step {
+        ensures: vec![Check::Set(SetHas::Pods(vec![member.clone()]))],
+        ..Step::idempotent(Effect::Wait { description }, undo, SAFE_TIMEOUT)
+    };
+    let goal = Goal::Restart {
+        pod: member.clone(),
+    };
+    Plan {
+        may_create_pod: Some(member.clone()),
+        ..situation.plan(id, now, goal, Vec::new())
+    }
+    .with_phases([Phase {
+        on_failure: OnFailure::Close,
+        ..Phase::of([wait])
+    }])
+}
+
+/// Whether a lower ordinal lacks a volume of the claim templates. The controller tries to add it to
+/// that pod, fails, and never gets to the higher ordinals.
+fn is_behind_outdated_volumes(situation: &Situation<'_>, member: &PodName) -> bool {
+    let set = situation.set_of(member.as_str());
+    let ordinal = set.ordinal_of(member.as_str()).unwrap_or_default();
+    let mut lower =
+        (set.first_ordinal..ordinal).filter_map(|one| situation.pod(&set.pod_name(one)));
+    lower.any(|pod| set.has_outdated_volumes(pod))
 }
 
 /// Evicts a ready pod, and deletes any other: while a PDB is violated, it by default also refuses

@@ -24,6 +24,7 @@ use crate::model::{
 use crate::plan::{ObjectRef, Plan, RestartKind, Revert, RollingRestart, RunId};
 pub use cost::{Cost, cost_of_actions};
 pub(super) use rollout::hold_step;
+pub use rollout::upgrade_notes;
 pub(super) use safety::{check_stop, recheck};
 
 /// A rolling restart, with the overrides that apply to each of its runs.
@@ -49,6 +50,8 @@ pub struct Schedule {
 pub enum Action {
     /// Set `OnDelete`, and with `--to-revision` the template.
     Hold,
+    /// Create the missing pod of a member that the controller does not get to.
+    CreatePod(PodName),
     /// Replace the pod of a member.
     Restart {
         pod: PodName,
@@ -109,6 +112,7 @@ impl std::fmt::Display for Action {
             Self::Switchover { from, to: None } => {
                 write!(f, "switch over from {from} to the best candidate")
             }
+            Self::CreatePod(pod) => write!(f, "start {pod}, which has no pod"),
             Self::Expand => write!(f, "expand the PVCs"),
             Self::Recreate => write!(f, "recreate the StatefulSet"),
             Self::Release => write!(f, "restore the update strategy"),
@@ -298,15 +302,19 @@ fn pod_actions(situation: &Situation<'_>, restart: &Restart) -> Result<Schedule,
         actions.push(Action::Hold);
     }
 
+    let blocked = member::blocked_members(situation);
+    actions.extend(blocked.iter().cloned().map(Action::CreatePod));
+
     let mut objections = database_objections(situation, restart);
     let mut foreseen = Vec::new();
     let unhealthy = safety::check_members(situation, restart, None);
     let is_healthy = unhealthy.is_empty();
 
     // The rollout hold is urgent, and a pod that does not run is the reason for the rollout.
-    let is_repair = pending
-        .first()
-        .is_some_and(|row| safety::is_repair(situation, restart, row));
+    let is_repair = !blocked.is_empty()
+        || pending
+            .first()
+            .is_some_and(|row| safety::is_repair(situation, restart, row));
     let needs_health = !is_repair
         && (!pending.is_empty()
             || matches!(
@@ -459,6 +467,12 @@ pub fn plan_action(
             id,
             now,
         )?,
+        Action::CreatePod(pod) => member::plan_creation(
+            &situation.of_set(situation.set_of(pod.as_str()))?,
+            pod,
+            id,
+            now,
+        ),
         Action::Hold => rollout::plan(situation, restart, true, id, now),
         Action::Release => rollout::plan(situation, restart, false, id, now),
         Action::Expand => resize::plan_expansion(situation, restart, id, now)?,

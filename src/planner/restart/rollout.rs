@@ -2,13 +2,18 @@
 //! pods in its own order.
 //! <https://kubernetes.io/docs/concepts/workloads/controllers/statefulset/#update-strategies>
 
+use itertools::Itertools;
 use jiff::Timestamp;
 
 use super::Restart;
+use crate::analyze::facts::upgrade::{Servers, short_image, working_pods};
 use crate::analyze::facts::{Head, PodState, Row};
+use crate::engine::Compatibility;
+use crate::engine::upgrade::is_same_image;
+use crate::engines;
 use crate::model::{
     ContainerSpec, Objection, ObjectionKind, Phase, Pod, PodName, Rule, STRATEGY_ANNOTATION,
-    UpdateStrategy, Workload,
+    UpdateStrategy, Workload, image_base,
 };
 use crate::phrase::{Text, kubectl, list, text};
 use crate::plan::{
@@ -276,7 +281,75 @@ pub(super) fn objections(situation: &Situation<'_>, restart: &Restart) -> Vec<Ob
         .filter(|(set, _)| !is_newly_linked(restart, set))
         .filter_map(of_set)
         .chain(check_downgrade(situation, restart))
+        .chain(
+            situation
+                .statefulsets()
+                .filter_map(|set| check_data(situation, restart, set)),
+        )
         .collect()
+}
+
+/// Refuses a template whose server cannot open the data.
+fn check_data(situation: &Situation<'_>, restart: &Restart, set: &Workload) -> Option<Objection> {
+    let mut rows = rows_of(situation, set);
+    if !restart.rolling.kind.is_rollout()
+        || !rows.any(|row| restart.is_pending(situation, &row.pod))
+    {
+        return None;
+    }
+    let pods = situation.snapshot.pods_of(&[set]);
+    let servers = Servers::running(situation.engine, set, &pods, &situation.topology);
+    if is_reverted(restart, set) {
+        let image = reverted_image(situation, restart, set)?;
+        return Some(Rule::DataFiles.permanent(servers.obstacle_of_image(image)?));
+    }
+
+    let objection = Rule::DataFiles.permanent(servers.obstacle(set)?);
+    let revision = working_pods(&pods, &situation.topology)
+        .next()?
+        .revision()?;
+    let back = kubectl(
+        "stateful rollout {} --to-revision {} -n {}",
+        &[&set.meta.name, &revision, &set.meta.namespace],
+    );
+    Some(objection.fix(text!("go back with {}", back)))
+}
+
+/// The image of the server in the revision of `--to-revision`.
+fn reverted_image<'r>(
+    situation: &Situation<'_>,
+    restart: &'r Restart,
+    set: &Workload,
+) -> Option<&'r str> {
+    let images = &restart.rolling.revert.as_ref()?.images;
+    if let [only] = &images[..] {
+        return Some(only);
+    }
+    let server = engines::template_server(situation.engine, set)?;
+    let mut images = images.iter().map(String::as_str);
+    images.find(|image| image_base(image) == server.image_base())
+}
+
+/// For each StatefulSet whose pods get another image: what is unknown or final about that.
+pub fn upgrade_notes(situation: &Situation<'_>, restart: &Restart) -> Vec<Text> {
+    let note = |set: &Workload| {
+        let image = &engines::template_server(situation.engine, set)?.image;
+        let pods = situation.snapshot.pods_of(&[set]);
+        let servers = Servers::running(situation.engine, set, &pods, &situation.topology);
+        servers.first()?;
+        let name = short_image(image);
+        match servers.with_image(image) {
+            Compatibility::OneWay => Some(text!("{name} converts the data: there is no way back")),
+            Compatibility::Unknown(why) => {
+                Some(text!("it is unknown whether {name} opens the data: {why}"))
+            }
+            Compatibility::Compatible | Compatibility::Incompatible(_) => None,
+        }
+    };
+    if !restart.rolling.kind.is_rollout() || restart.rolling.revert.is_some() {
+        return Vec::new();
+    }
+    situation.statefulsets().filter_map(note).unique().collect()
 }
 
 /// Refuses if a member has failed after another one started with the new revision. Replacing it
@@ -408,6 +481,14 @@ fn check_downgrade(situation: &Situation<'_>, restart: &Restart) -> Option<Objec
             state.last_end.is_some() || matches!(state.now, Phase::Running { .. } | Phase::Ended(_))
         })
     };
+    // An image that cannot open the data has not changed it either.
+    let may_convert = |new: &ContainerSpec| {
+        let mut images = revert.images.iter();
+        let judged = reverted_image(situation, restart, set)
+            .map(|old| situation.engine.upgrades.judge(old, None, &new.image));
+        !images.any(|old| is_same_image(old, &new.image))
+            && !matches!(judged, Some(Compatibility::Incompatible(_)))
+    };
     let is_upgraded = |pod: &&Pod| {
         let is_server = |container: &&ContainerSpec| {
             situation
@@ -415,14 +496,7 @@ fn check_downgrade(situation: &Situation<'_>, restart: &Restart) -> Option<Objec
                 .is_none_or(|name| name == container.name)
         };
         let mut servers = pod.containers.iter().filter(is_server);
-        // A webhook may have changed the registry.
-        let is_kept = |container: &ContainerSpec| {
-            revert
-                .images
-                .iter()
-                .any(|image| image.rsplit('/').next() == container.image.rsplit('/').next())
-        };
-        servers.any(|container| !is_kept(container) && has_started(pod, container))
+        servers.any(|container| may_convert(container) && has_started(pod, container))
     };
     let pods = situation
         .snapshot

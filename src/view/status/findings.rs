@@ -7,6 +7,9 @@ use crate::view::paragraph::{self, Paragraph};
 use crate::view::style::{CRITICAL, DIM, HEADLINE, PLAIN, WARNING};
 use crate::view::{Layout, Screen, Width};
 
+/// The rows that the command of a later option may take on a screen that is too small.
+const MAX_COMMAND_ROWS: usize = 4;
+
 /// The note about a plan that runs now.
 pub(super) fn running_change(report: &Report) -> Option<&MergedFinding> {
     report.causes().find(|finding| is_running_change(finding))
@@ -154,21 +157,28 @@ impl Block<'_> {
             );
         }
         // A note needs no action.
-        for option in cause
-            .options
-            .iter()
-            .filter(|_| is_wide || cause.severity != Severity::Note)
-        {
-            self.line("- ", &option.action.render(&self.screen.flags), PLAIN);
-            if let Some(command) = &option.command {
-                paragraph::command(
-                    self.out,
-                    indent + 2,
-                    &command.line().render(&self.screen.flags),
-                    self.screen,
-                );
+        if !is_wide && cause.severity == Severity::Note {
+            return;
+        }
+        for (index, option) in cause.options.iter().enumerate() {
+            let action = option.action.render(&self.screen.flags);
+            let command = option.command.as_ref();
+            match command.map(|command| command.line().render(&self.screen.flags)) {
+                Some(command) if index > 0 && self.omits(&command) => {
+                    self.line("- ", &format!("{action} (command: -o wide)"), PLAIN);
+                }
+                Some(command) => {
+                    self.line("- ", &action, PLAIN);
+                    paragraph::command(self.out, indent + 2, &command, self.screen);
+                }
+                None => self.line("- ", &action, PLAIN),
             }
         }
+    }
+
+    fn omits(&self, command: &str) -> bool {
+        let width = self.screen.width.unwrap_or(usize::MAX);
+        self.omit >= Omit::LongCommands && command.len().div_ceil(width) > MAX_COMMAND_ROWS
     }
 
     fn line(&mut self, label: &str, body: &str, body_style: anstyle::Style) {

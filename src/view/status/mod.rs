@@ -30,6 +30,8 @@ enum Omit {
     Consequences,
     /// Warnings of risks, while something is broken.
     Risks,
+    /// The commands of later options that take several lines.
+    LongCommands,
 }
 
 /// Writes the screen of one database, from the reports of its StatefulSets.
@@ -71,10 +73,17 @@ pub fn render(sets: &[Report], layout: Layout, screen: &Screen) -> String {
         Omit::Explanations,
         Omit::Notes,
         Omit::Consequences,
+        Omit::Risks,
     ]
     .into_iter()
     .find(fits);
-    draw(report, sets, omit.unwrap_or(Omit::Risks), layout, screen)
+    draw(
+        report,
+        sets,
+        omit.unwrap_or(Omit::LongCommands),
+        layout,
+        screen,
+    )
 }
 
 /// Writes only the verdict and the table, for the end of a change.

@@ -78,9 +78,19 @@ const EXEMPTIONS: &[Exemption] = &[
                   volumes are retained at once",
     },
     Exemption {
-        tests: "db-upgraded",
+        tests: "db-upgraded chart-*",
         from: &[Condition::Restricted, Condition::Labels],
         because: "Helm installs a chart without values for labels and security contexts",
+    },
+    Exemption {
+        tests: "db-renamed",
+        from: &[Condition::Quota],
+        because: "each volume has two PVCs until its pod is replaced",
+    },
+    Exemption {
+        tests: "other-chart",
+        from: &[Condition::Restricted],
+        because: "`adopt --chown` runs as root",
     },
     Exemption {
         tests: "db-tablespace",

@@ -107,7 +107,7 @@ pub(crate) const VALKEY: Engine = Engine {
 
 impl Namespace {
     /// Creates the pod of the client beside a member, with its image.
-    pub(super) fn create_client(&self, member: &str) {
+    pub(crate) fn create_client(&self, member: &str) {
         let member = format!("pod/{member}");
         let [node, image] = ["{.spec.nodeName}", "{.spec.containers[0].image}"]
             .map(|path| self.field(&member, path));

@@ -25,7 +25,7 @@ const READS: [&str; 6] = [
 
 /// Answers the question of each plan in a line, which itself stays as it was printed.
 const CONFIRM: &str = r#"kubectl() {
-  if [ "$1" = stateful ] && [ "$2" != exec ]; then
+  if [ "$1" = stateful ] && [ "$2" != exec ] && [ "$2" != status ]; then
     verb=$2
     shift 2
     set -- stateful "$verb" --yes "$@"
@@ -80,10 +80,8 @@ impl Namespace {
     #[track_caller]
     pub(crate) fn type_line(&self, line: &str) -> String {
         println!("$ {line}");
-        let directory = format!("{}/{}", env!("CARGO_TARGET_TMPDIR"), self.name);
-        std::fs::create_dir_all(&directory).expect("a directory for dumps");
         let mut shell = self.program("sh");
-        shell.current_dir(directory);
+        shell.current_dir(self.directory());
         shell.args(["-c", &format!("{CONFIRM}\n{line}")]);
 
         let mut result = CommandResult::of(&mut shell, |_| ());

@@ -276,6 +276,23 @@ impl Namespace {
         self.apply_objects(&self.compliant_objects(manifest));
     }
 
+    /// The directory in which [`Self::type_line`] runs its commands.
+    pub(crate) fn directory(&self) -> String {
+        let directory = format!("{}/{}", env!("CARGO_TARGET_TMPDIR"), self.name);
+        std::fs::create_dir_all(&directory).expect("a directory for files");
+        directory
+    }
+
+    /// Writes what [`Self::apply`] would send to a file, and returns its path.
+    #[track_caller]
+    pub(crate) fn save(&self, manifest: &str) -> String {
+        let list =
+            json!({"apiVersion": "v1", "kind": "List", "items": self.compliant_objects(manifest)});
+        let path = format!("{}/upgrade.yaml", self.directory());
+        std::fs::write(&path, list.to_string()).expect("a file");
+        path
+    }
+
     #[track_caller]
     fn apply_objects(&self, objects: &[Value]) {
         let list = json!({"apiVersion": "v1", "kind": "List", "items": objects});

@@ -11,7 +11,11 @@ use crate::sample::sample;
 use crate::scene::Scene;
 
 /// Placeholders and names in the pages, and the names that the scenes have for them.
-const NAMES: [(&str, &str); 7] = [
+const NAMES: [(&str, &str); 11] = [
+    ("status new", "status db"),
+    ("data-db-0 --chown", "data-old-0"),
+    ("new-0", "db-0"),
+    ("undo new", "undo db"),
     ("COMMAND", "status"),
     ("NAME", "db"),
     ("PRIMARY", "db-0"),
@@ -73,6 +77,10 @@ fn scene_name(line: &str) -> &'static str {
     let has = |text| line.contains(text);
     if has(" resume") || has(" undo") || has(" history") {
         "interrupted"
+    } else if has(" adopt ") {
+        "old-volumes"
+    } else if has(" -f ") {
+        "upgrade"
     } else if has(" --failover") {
         "dead-node"
     } else if has(" --to-revision") {
@@ -144,11 +152,9 @@ fn every_complete_command_of_the_plugin_runs() {
         }
         let changes = scene.changes();
         let output = scene.shell(&line);
-        // These scenes have no volumes of other installations.
-        let lacks_source = line.contains("stateful adopt ") && output.stderr.contains("not found");
         // Success, refused or not confirmed, findings.
         assert!(
-            lacks_source || matches!(output.code, Some(0 | 4 | 8)),
+            matches!(output.code, Some(0 | 4 | 8)),
             "{written}: {output:?}"
         );
         assert_eq!(scene.changes(), changes, "{written}");

@@ -12,6 +12,13 @@ pvc-missing:
   objects: {PersistentVolumeClaim/data-db-2: null}
 pvc-differs:
   objects: {PersistentVolumeClaim/data-db-2: {spec: {volumeMode: Block}}}
+template-incompatible:
+  objects:
+    StatefulSet/db:
+      spec:
+        updateStrategy: {type: OnDelete}
+        template: {spec: {containers: [{name: postgres, image: "postgres:18"}]}}
+      status: {updateRevision: db-7f9c6b5d4, updatedReplicas: 0}
 template-smaller:
   objects:
     PersistentVolumeClaim/data-db-2: {spec: {resources: {requests: {storage: 200Gi}}}, status: {capacity: {storage: 200Gi}}}

@@ -51,11 +51,7 @@ fn the_status_of_three_members_with_at_most_one_trouble_fits() {
         }
     }
     assert!(screens.len() > 100, "{}", screens.len());
-    // The rescue of unsaved data includes the manifest of a pod. Its warning must stay in view.
-    screens.retain(|screen| {
-        let start = screen.find("- DO NOT restart").unwrap_or(0);
-        rows(&screen[start..]) > ROWS
-    });
+    screens.retain(|screen| rows(screen) > ROWS);
     assert!(screens.is_empty(), "{}", screens.join("\n"));
 }
 

@@ -26,6 +26,8 @@ pub(super) fn named(name: &str) -> Scene {
         "etcd" => etcd(),
         "namespace-owner" => crate::namespace_owner::with_undeclared_roles(),
         "hooks" => hooks(),
+        "upgrade" => crate::upgrades::before_upgrade(),
+        "old-volumes" => crate::adopt::beside_sources_of_the_book(),
         _ => panic!("there is no scene {name}"),
     }
 }

@@ -272,12 +272,7 @@ impl Server<'_> {
 
     /// Half as much again, if a quarter of the container remains for buffers and for a fork.
     fn more_memory(&self, needed_bytes: u64) -> Option<Remedy> {
-        let name = engines::container(self.engine, self.context.workload, self.pod, None)?;
-        let container = self
-            .pod
-            .containers
-            .iter()
-            .find(|container| container.name == name)?;
+        let container = engines::server(self.engine, self.context.workload, self.pod)?;
         let room = container.limits.memory_bytes.unwrap_or(u64::MAX) / 4 * 3;
         if room < needed_bytes.saturating_add(needed_bytes / 10) {
             return None;

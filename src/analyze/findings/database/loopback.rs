@@ -2,15 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::json;
-
 use super::dead_routes::{target_in, unrouted};
 use crate::analyze::facts::context::SetContext;
 use crate::analyze::findings::network::PROXIES;
-use crate::engine::clients::Observation;
+use crate::engine::clients::{Observation, Opening};
 use crate::engines;
-use crate::model::{Call, Command, ContainerSpec, Finding, Pod, Remedy, Service};
-use crate::phrase::{CommandLine, command, kubectl, stateful_exec};
+use crate::model::{
+    Call, Change, Command, ContainerSpec, Finding, Pod, Remedy, Service, TemplateEdit,
+};
+use crate::phrase::{kubectl, stateful_exec};
 
 /// The default ports of the common poolers for PostgreSQL and MySQL.
 const POOLER_PORTS: [u16; 4] = [6033, 6432, 6446, 9999];
@@ -41,17 +41,10 @@ fn judge<'a>(context: &SetContext<'a>, engine: &str, pod: &'a Pod) -> Option<Fin
         return None;
     }
 
-    let name = engines::container(engines::by_name(engine)?, context.workload, pod, None)?;
-    let server = pod
-        .containers
-        .iter()
-        .find(|container| container.name == name)?;
-    let (default_port, remedy) = match engine {
-        "postgres" => (5432, open_postgres(pod)),
-        "mysql" | "mariadb" => (3306, open_mysql(context, pod, server)),
-        "redis" => (6379, open_redis(pod)),
-        _ => return None,
-    };
+    let engine = engines::by_name(engine)?;
+    let server = engines::server(engine, context.workload, pod)?;
+    let listener = engine.clients.listener.as_ref()?;
+    let default_port = listener.default_port;
     let port = if open.contains(&default_port) || local.contains(&default_port) {
         default_port
     } else {
@@ -82,81 +75,71 @@ fn judge<'a>(context: &SetContext<'a>, engine: &str, pod: &'a Pod) -> Option<Fin
     let service = refused
         .into_iter()
         .min_by_key(|service| service.is_headless())?;
+    let cure = open_to_clients(context, pod, server, &listener.opening);
     Some(
         unrouted(service, "leads to a server that listens only on loopback")
             .evidence(format!("port {port} of {}", pod.meta.name))
-            .remedy(remedy),
+            .remedy(Remedy::new(listener.action, cure)),
     )
 }
 
-fn open_postgres(pod: &Pod) -> Remedy {
-    let program = r#"psql -c "ALTER SYSTEM SET listen_addresses = '*'""#;
-    let set = stateful_exec(&pod.meta.name, &pod.meta.namespace, program);
-    // The clients have their downtime already.
-    let restart = kubectl(
-        "stateful restart {} --allow downtime -n {}",
-        &[&pod.meta.name, &pod.meta.namespace],
-    );
-    Remedy::new(
-        "set listen_addresses, and restart; if the arguments of the container set it, change those \
-         instead",
-        Command::from(Call::Line(set.and(restart))),
-    )
-}
-
-fn open_redis(pod: &Pod) -> Remedy {
-    let program = "redis-cli CONFIG SET bind '* -::*'";
-    let set = stateful_exec(&pod.meta.name, &pod.meta.namespace, program);
-    Remedy::new(
-        "listen on all addresses (Redis 7 or later); correct `bind` in its configuration, too",
-        Command::from(Call::Line(set)),
-    )
-}
-
-fn open_mysql(context: &SetContext<'_>, pod: &Pod, server: &ContainerSpec) -> Remedy {
-    Remedy::new(
-        "set bind-address=0.0.0.0 in its arguments or its option file, also in the manifest; that \
-         needs a restart",
-        add_bind_address(context, pod, server),
-    )
-}
-
-/// No statement changes that setting. The official images pass their arguments to the server.
-fn add_bind_address(
+fn open_to_clients(
     context: &SetContext<'_>,
     pod: &Pod,
     server: &ContainerSpec,
+    opening: &Opening,
+) -> Option<Command> {
+    let name = &pod.meta.name;
+    let namespace = &pod.meta.namespace;
+    match opening {
+        Opening::AtOnce(program) => {
+            Some(Call::Line(stateful_exec(name, namespace, program)).into())
+        }
+        Opening::AtRestart(program) => {
+            // The clients have their downtime already.
+            let restart = kubectl(
+                "stateful restart {} --allow downtime -n {}",
+                &[name, namespace],
+            );
+            Some(Call::Line(stateful_exec(name, namespace, program).and(restart)).into())
+        }
+        Opening::ByArgument { argument, images } => {
+            let is_official =
+                images.contains(&server.image_base()) && !server.image.contains("bitnami");
+            if !is_official || !server.uses_image_entrypoint {
+                return None;
+            }
+            add_argument(context, pod, server, argument)
+        }
+    }
+}
+
+/// The controller then restarts the members without regard to their roles or their data.
+fn add_argument(
+    context: &SetContext<'_>,
+    pod: &Pod,
+    server: &ContainerSpec,
+    argument: &'static str,
 ) -> Option<Command> {
     let set = context.workload;
-    let (volume, _) = server
+    let has_pvc = server
         .mounts
         .iter()
-        .find(|(_, path)| path == "/var/lib/mysql")?;
-    let keeps_data = pod.claims.iter().any(|(name, _)| name == volume);
-    let is_official =
-        matches!(server.image_base(), "mysql" | "mariadb") && !server.image.contains("bitnami");
-    if !keeps_data || !is_official || !server.uses_image_entrypoint || set.replicas != 1 {
+        .any(|(volume, _)| pod.claims.iter().any(|(name, _)| name == volume));
+    if !has_pvc || set.replicas != 1 {
         return None;
     }
 
-    let index = set
+    let (container_index, container) = set
         .template
         .containers
         .iter()
-        .position(|container| container.name == server.name)?;
-    let list = format!("/spec/template/spec/containers/{index}/args");
-    let flag = "--bind-address=0.0.0.0";
-    // A snapshot has no arguments, and a JSON patch cannot append to a missing list.
-    let append = json!([{"op": "add", "path": format!("{list}/-"), "value": flag}]);
-    let create = json!([
-        {"op": "test", "path": list, "value": null},
-        {"op": "add", "path": list, "value": [flag]},
-    ]);
-    let patch = command(
-        "patch statefulset {} -n {} --type json",
-        &[&set.meta.name, &set.meta.namespace],
-    );
-    let line = CommandLine::new(format!("{patch} -p '{append}'"))
-        .or(CommandLine::new(format!("{patch} -p '{create}'")));
-    Some(Call::Line(line).into())
+        .enumerate()
+        .find(|(_, container)| container.name == server.name)?;
+    let edit = TemplateEdit::LastArgument {
+        container_index,
+        position: container.argument_count,
+        argument,
+    };
+    Some(context.change(Change::EditTemplate(set.name(), edit)))
 }

@@ -7,7 +7,7 @@ use crate::model::{
     Call, Change, ClaimName, Code, Command, DumpMethod, Finding, PodName, Remedy, Request,
     Resource, Separation, Severity, Topology,
 };
-use crate::phrase::{self, kubectl, stateful_exec};
+use crate::phrase::kubectl;
 
 /// The findings that take the pods for copies of each other.
 const OF_COPIES: [Code; 11] = [
@@ -190,10 +190,7 @@ impl Servers<'_, '_> {
     }
 
     fn dump(&self, pod: &PodName) -> Command {
-        // With a fixed name, a repetition would empty the dump of a member that is gone.
-        let file = phrase::command("{}-$(date +%s).{}", &[pod, &self.method.extension]);
-        let program = format!("{} > {file}", self.method.program);
-        Call::Line(stateful_exec(pod, &self.context.namespace(), &program)).into()
+        Call::Line(self.method.line(pod, &self.context.workload.meta.namespace)).into()
     }
 
     fn scale_down(&self) -> Command {

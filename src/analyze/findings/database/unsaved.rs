@@ -70,22 +70,17 @@ fn keeps_server_running(option: &Remedy) -> bool {
 
 fn dump(engine: &Engine, pod: &Pod) -> Option<Command> {
     let method = engine.dump?;
-    let exec = |program: &str| stateful_exec(&pod.meta.name, &pod.meta.namespace, program);
+    let namespace = &pod.meta.namespace;
     // Without this setting, the server writes the dump to its own disk first.
-    let diskless = exec("redis-cli CONFIG SET repl-diskless-sync yes");
-    // With a fixed name, a repetition after a restart would overwrite the only copy.
-    let file = command("{}-$(date +%s).{}", &[&pod.meta.name, &method.extension]);
-    let copy = exec(&format!("{} > {file}", method.program));
+    let program = "redis-cli CONFIG SET repl-diskless-sync yes";
+    let diskless = stateful_exec(&pod.meta.name, namespace, program);
+    let copy = method.line(&pod.name(), namespace);
     Some(Call::Line(diskless.and(copy)).into())
 }
 
 /// Pods on one node can share a `ReadWriteOnce` volume, and that node has the image of the server.
 fn chown(context: &SetContext<'_>, engine: &Engine, pod: &Pod) -> Option<Command> {
-    let name = engines::container(engine, context.workload, pod, None)?;
-    let server = pod
-        .containers
-        .iter()
-        .find(|container| container.name == name)?;
+    let server = engines::server(engine, context.workload, pod)?;
     let user = server
         .run_as_user
         .or(context.workload.template.run_as_user)?;

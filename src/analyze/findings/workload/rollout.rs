@@ -2,11 +2,13 @@
 
 use crate::analyze::facts::context::{OrdinalContext, SetContext};
 use crate::analyze::facts::revisions::{find_blocking_pod, is_outdated, is_updated};
+use crate::analyze::facts::upgrade::{Servers, working_pods};
 use crate::analyze::facts::{Rollout, owners};
 use crate::analyze::names;
+use crate::engine::Engine;
 use crate::model::{
-    Change, Code, Command, Finding, Remedy, Request, Resource, Severity, Topology, UpdateStrategy,
-    Verb,
+    Change, Code, Command, Finding, Pod, Remedy, Request, Resource, Severity, Topology,
+    UpdateStrategy, Verb,
 };
 use crate::phrase::text;
 use crate::{engines, phrase};
@@ -27,7 +29,13 @@ pub(crate) fn find(
     }
     let has_operator =
         owners::of(context.workload).is_some_and(|owner| owner.reverts && !owner.is_gitops);
-    let engine = engines::by_name(engine).filter(|engine| engine.is_verified && !has_operator);
+    let engine = engines::by_name(engine);
+    if let Some(finding) = engine.and_then(|engine| check_template(context, engine, topology)) {
+        // The other findings would advise to continue the rollout.
+        findings.push(finding);
+        return;
+    }
+    let engine = engine.filter(|engine| engine.is_verified && !has_operator);
     let command = engine.map(|_| {
         context.plugin(Request::Rollout {
             set: context.workload.name(),
@@ -42,6 +50,7 @@ pub(crate) fn find(
     if matches!(rollout, Rollout::Stuck { .. }) {
         findings.extend(stuck_finding(context, command.as_ref()));
     }
+    findings.extend(check_volumes(context));
     findings.extend(check_on_delete(
         context,
         rollout,
@@ -57,6 +66,65 @@ pub(crate) fn find(
     if *rollout == Rollout::Complete && engine.is_some_and(|engine| engine.promoter.is_some()) {
         findings.extend(check_order(context, topology));
     }
+}
+
+/// Once a pod has the template, its log is the better evidence.
+fn check_template(
+    context: &SetContext<'_>,
+    engine: &Engine,
+    topology: &Topology,
+) -> Option<Finding> {
+    let set = context.workload;
+    let mut ordinals = context.desired_ordinals();
+    if ordinals.any(|ordinal| is_updated(context, ordinal)) {
+        return None;
+    }
+    let pods: Vec<&Pod> = context.pods().collect();
+    let revision = working_pods(&pods, topology).next()?.revision()?;
+    let obstacle = Servers::running(engine, set, &pods, topology).obstacle(set)?;
+
+    let back = context.plugin(Request::Rollout {
+        set: set.name(),
+        revision: Some(revision.to_owned()),
+    });
+    let predicate = "has a template with which no member starts";
+    let finding = Finding::new(
+        Severity::Critical,
+        Code::TemplateIncompatible,
+        set,
+        predicate,
+    );
+    Some(
+        finding
+            .evidence(obstacle)
+            .why("a member whose pod is replaced stays down")
+            .option("return to the template of the running pods", back),
+    )
+}
+
+/// With `OnDelete`, [`check_on_delete`] reports the pod.
+fn check_volumes(context: &SetContext<'_>) -> Option<Finding> {
+    let set = context.workload;
+    if set.update == UpdateStrategy::OnDelete {
+        return None;
+    }
+    let ordinal = context.desired_ordinals().find(|ordinal| {
+        is_outdated(context, ordinal)
+            && ordinal.pod.is_some_and(|pod| set.has_outdated_volumes(pod))
+    })?;
+    let predicate = format!("blocks the rollout of {}", set.meta.name);
+    let resume = context.plugin(Request::Resume(set.name()));
+    Some(
+        Finding::new(
+            Severity::Warning,
+            Code::RolloutStuck,
+            &ordinal.name,
+            &predicate,
+        )
+        .evidence("it lacks the volume of a claim template")
+        .why("the controller fails to add it, and then replaces no pod")
+        .option("if `recreate` was interrupted, finish it", resume),
+    )
 }
 
 /// The controller replaces the highest ordinal first, whatever its role is.

@@ -1,6 +1,6 @@
 //! What the clients of MySQL and MariaDB find, and the cures.
 
-use crate::engine::clients::{Clients, Cure, RESET_PASSWORD, Trouble};
+use crate::engine::clients::{Clients, Cure, Listener, Opening, RESET_PASSWORD, Trouble};
 use crate::phrase::command;
 
 const ACCOUNTS: &str = concat!(
@@ -17,6 +17,16 @@ pub(super) const CLIENTS: Clients = Clients {
     repairs: &[(RESET_PASSWORD, &[ACCOUNTS, RESET])],
     reset_while_stopped: Some(&[ACCOUNTS, include_str!("private-server.sh"), RESET]),
     cure,
+    listener: Some(Listener {
+        default_port: 3306,
+        action: "set bind-address=0.0.0.0 in its arguments or its option file, also in the \
+                 manifest; that needs a restart",
+        // No statement changes that setting.
+        opening: Opening::ByArgument {
+            argument: "--bind-address=0.0.0.0",
+            images: &["mysql", "mariadb"],
+        },
+    }),
 };
 
 fn cure(trouble: Trouble<'_>) -> Option<Cure> {

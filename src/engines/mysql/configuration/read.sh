@@ -41,7 +41,10 @@ case $version in
     FROM information_schema.key_caches WHERE KEY_CACHE_NAME <> 'default'
       AND EXISTS (SELECT 1 FROM $every_variable WHERE name = 'key_buffer_size' AND state = 'memory');" ;;
 *)
-  settings="$settings SELECT 'setting', 'any_untracked_SET_GLOBAL', IF($has_all_digests, 'default', 'memory'), 'never', 'active', '';" ;;
+  settings="$settings SELECT 'setting', 'any_untracked_SET_GLOBAL', IF($has_all_digests, 'default', 'memory'), 'never', 'active', '';"
+  # No table lists the named key caches, so the statement that has created one is the only trace.
+  settings="$settings SELECT DISTINCT 'local', 'named_key_caches', 'memory', 'never', 'active', '' FROM $digests
+    WHERE DIGEST_TEXT LIKE 'SET %\` . \`key_buffer_size\` =%' AND COUNT_STAR > SUM_ERRORS;" ;;
 esac
 
 # The plugins for copies and replication depend on the role.

@@ -1,6 +1,6 @@
 //! What the clients of PostgreSQL find, and the cures.
 
-use crate::engine::clients::{Clients, Cure, RESET_PASSWORD, Trouble};
+use crate::engine::clients::{Clients, Cure, Listener, Opening, RESET_PASSWORD, Trouble};
 use crate::phrase::command;
 
 const REFRESH_COLLATION: &str = "refresh-collation";
@@ -26,6 +26,12 @@ pub(super) const CLIENTS: Clients = Clients {
     ],
     reset_while_stopped: Some(&[ACCOUNTS, include_str!("private-server.sh"), RESET]),
     cure,
+    listener: Some(Listener {
+        default_port: 5432,
+        action: "set listen_addresses, and restart; if the arguments of the container set it, \
+                 change those instead",
+        opening: Opening::AtRestart(r#"psql -c "ALTER SYSTEM SET listen_addresses = '*'""#),
+    }),
 };
 
 fn cure(trouble: Trouble<'_>) -> Option<Cure> {

@@ -1,7 +1,7 @@
 //! What the clients of Redis and Valkey find, and the cures.
 
 use super::CLIENT;
-use crate::engine::clients::{Clients, Cure, RESET_PASSWORD, Trouble};
+use crate::engine::clients::{Clients, Cure, Listener, Opening, RESET_PASSWORD, Trouble};
 
 const ACCOUNTS: &str = concat!(
     include_str!("../../env_or_file.sh"),
@@ -17,6 +17,12 @@ pub(super) const CLIENTS: Clients = Clients {
     // Its data has no passwords.
     reset_while_stopped: None,
     cure,
+    listener: Some(Listener {
+        default_port: 6379,
+        action: "listen on all addresses (Redis 7 or later); correct `bind` in its configuration, \
+                 too",
+        opening: Opening::AtOnce("redis-cli CONFIG SET bind '* -::*'"),
+    }),
 };
 
 fn cure(trouble: Trouble<'_>) -> Option<Cure> {

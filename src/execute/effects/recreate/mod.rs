@@ -1,9 +1,16 @@
-//! Replaces a StatefulSet with one that has another `volumeClaimTemplate`, and adopts the same
-//! pods.
+//! Replaces a StatefulSet with one that has other immutable fields, and adopts the same pods.
 //!
 //! Between the deletion and the creation, the plan and the orphaned `ControllerRevision` are all
 //! that is left of it. Its *manifest* is JSON, so that the new StatefulSet keeps the fields of
 //! newer Kubernetes versions.
+//!
+//! The API server may refuse the new StatefulSet, and another user may create one first. So each
+//! later stage follows the StatefulSet that exists, not the one that was planned.
+
+mod claims;
+mod pods;
+mod selectors;
+mod service;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,13 +23,17 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::rollout::require_observed;
-use super::{StageProgress, elements, pick, remove, selects, statefulset};
+use super::{StageProgress, elements, mounts, pick, remove, selects, statefulset};
 use crate::cluster::{
     Api, Cluster, ClusterError, MANAGER, RequestMode, Stopwatch, Stored, template_of,
 };
-use crate::model::{REVISION_LABEL, STRATEGY_ANNOTATION, split_ordinal};
+use crate::model::{REVISION_LABEL, STRATEGY_ANNOTATION, relabelled, split_ordinal};
 use crate::phrase::{kubectl, quantity, text};
-use crate::plan::{ObjectRef, RecreateStage, Recreation, RunId, VolumeChange, WorkloadRef};
+use crate::plan::{
+    FieldChange, ObjectRef, Plan, RecreateStage, Recreation, RunId, SetChange, VolumeChange,
+    WorkloadRef,
+};
+pub(crate) use selectors::read_selections;
 
 const POLICY: &str = "persistentVolumeClaimRetentionPolicy";
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
@@ -37,7 +48,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 pub(crate) async fn read(
     cluster: &Cluster,
     set: &WorkloadRef,
-    volume: &VolumeChange,
+    change: SetChange,
 ) -> Result<Recreation, ClusterError> {
     let found = statefulset::read(cluster, set).await?;
     let name = found.update_revision();
@@ -46,7 +57,7 @@ pub(crate) async fn read(
         .get(name)
         .await?;
     Ok(Recreation {
-        volume: volume.clone(),
+        change,
         revision: ObjectRef {
             name: name.to_owned(),
             uid: revision.uid().into(),
@@ -96,44 +107,81 @@ async fn competing<
         .collect())
 }
 
-/// Does the next part of a stage. A dry run validates the deletion and the creation.
+/// Does the next part of a stage. A dry run validates its requests.
 pub(super) async fn advance(
     cluster: &Cluster,
-    set: &WorkloadRef,
-    run: &RunId,
+    plan: &Plan,
     stage: RecreateStage,
     planned: &Recreation,
     mode: RequestMode,
 ) -> Result<StageProgress, ClusterError> {
+    let none = FieldChange::default();
     let recreator = Recreator {
         cluster,
-        set,
-        run,
+        plan,
+        set: &plan.workload,
+        run: plan.original_run(),
         planned,
+        change: planned.fields().unwrap_or(&none),
+        mode,
     };
-    match (stage, mode) {
-        (RecreateStage::Replace, RequestMode::DryRun) => {
-            let old = statefulset::read(cluster, set).await?;
+    let is_dry_run = mode == RequestMode::DryRun;
+    match stage {
+        RecreateStage::Replace if is_dry_run => {
+            let old = statefulset::read(cluster, recreator.set).await?;
             recreator.validate(&old).await?;
-            Ok(StageProgress::Done)
         }
-        (_, RequestMode::DryRun) => Ok(StageProgress::Done),
-        (RecreateStage::RetainClaims, _) => recreator.retain_claims().await,
-        (RecreateStage::Replace, _) => recreator.replace().await,
-        (RecreateStage::Restore, _) => recreator.restore().await,
+        RecreateStage::RetainClaims
+        | RecreateStage::DeleteClaims
+        | RecreateStage::Unbridge
+        | RecreateStage::Restore
+            if is_dry_run => {}
+        RecreateStage::RetainClaims => return recreator.retain_claims().await,
+        RecreateStage::CreateClaims => recreator.create_claims().await?,
+        RecreateStage::DeleteClaims => recreator.delete_claims().await?,
+        RecreateStage::Bridge => recreator.bridge().await?,
+        RecreateStage::Unbridge => recreator.end_bridge(|one| &one.before).await?,
+        RecreateStage::Replace => return recreator.replace().await,
+        RecreateStage::Relabel => return recreator.relabel().await,
+        RecreateStage::Reselect => recreator.reselect().await?,
+        RecreateStage::CreateService => recreator.create_service().await?,
+        RecreateStage::MoveVolumes => return recreator.move_volumes().await,
+        RecreateStage::Restore => return recreator.restore().await,
     }
+    Ok(StageProgress::Done)
 }
 
 struct Recreator<'a> {
     cluster: &'a Cluster,
+    plan: &'a Plan,
     set: &'a WorkloadRef,
     run: &'a RunId,
     planned: &'a Recreation,
+    /// Empty for the change of a volume.
+    change: &'a FieldChange,
+    mode: RequestMode,
 }
 
 impl Recreator<'_> {
     fn sets(&self) -> Api<'_, StatefulSet> {
         statefulset::api(self.cluster, self.set)
+    }
+
+    fn is_dry_run(&self) -> bool {
+        self.mode == RequestMode::DryRun
+    }
+
+    /// The StatefulSet that has the name now.
+    async fn current(&self) -> Result<Stored<StatefulSet>, ClusterError> {
+        self.sets().get(self.set.name.as_str()).await
+    }
+
+    /// A StatefulSet with the planned change.
+    fn changed(&self, set: &Value) -> Value {
+        match &self.planned.change {
+            SetChange::Volume(volume) => with_volume(set, volume),
+            SetChange::Fields(change) => with_fields(set, change),
+        }
     }
 
     fn is_old(&self, object: &Stored<StatefulSet>) -> bool {
@@ -229,16 +277,13 @@ impl Recreator<'_> {
             Some(old) => old.json().clone(),
             None => self.stored_manifest().await?,
         };
-        match self
-            .create(&with_volume(&old, &self.planned.volume), RequestMode::Apply)
-            .await
-        {
+        match self.create(&self.changed(&old), RequestMode::Apply).await {
             // The quota counts the deleted object for a moment.
             Err(error) if error.is_quota_exceeded() => {
                 return Ok(StageProgress::Waiting(error.to_string().into()));
             }
-            // A StatefulSet with the old template is better than none. The resize reports the old
-            // template at its end.
+            // A StatefulSet with the old template is better than none. The command reports that at
+            // its end.
             Err(error) if !error.is_outcome_unknown() => {
                 self.create(&old, RequestMode::Apply).await?;
             }
@@ -273,10 +318,7 @@ impl Recreator<'_> {
     async fn validate(&self, old: &Stored<StatefulSet>) -> Result<(), ClusterError> {
         self.orphan(old, RequestMode::DryRun).await?;
         match self
-            .create(
-                &with_volume(old.json(), &self.planned.volume),
-                RequestMode::DryRun,
-            )
+            .create(&self.changed(old.json()), RequestMode::DryRun)
             .await
         {
             Err(error) if error.is_quota_exceeded() => Ok(()),
@@ -347,7 +389,7 @@ impl Recreator<'_> {
     }
 
     async fn restore(&self) -> Result<StageProgress, ClusterError> {
-        let found = self.sets().get(self.set.name.as_str()).await?;
+        let found = self.current().await?;
         // The StatefulSet is restored already, or another user or controller has created it.
         if found.annotation(RECREATED_BY) != Some(&self.run.0) {
             let now = i64::from(found.replicas());
@@ -377,8 +419,10 @@ impl Recreator<'_> {
         }
 
         let is_held = found.is_on_delete() && !is_on_delete(old) && !self.is_old(&found);
-        // With another revision the rollout hold stays, and `rollout` ends it.
-        let stays_held = is_held && found.update_revision() != self.planned.revision.name;
+        // While a pod has another revision, the rollout hold stays, and `rollout` ends it.
+        let stays_held = is_held
+            && found.update_revision() != self.planned.revision.name
+            && (updated_pods(&found) < found.pods() || !self.pod_names().await?.is_empty());
         if is_held && !stays_held {
             patch["spec"]["updateStrategy"] = old["spec"]["updateStrategy"].clone();
         }
@@ -399,6 +443,13 @@ impl Recreator<'_> {
             .await?;
         Ok(StageProgress::Done)
     }
+}
+
+fn updated_pods(set: &Stored<StatefulSet>) -> i32 {
+    let status = set.status.as_ref();
+    status
+        .and_then(|status| status.updated_replicas)
+        .unwrap_or(0)
 }
 
 fn is_on_delete(manifest: &Value) -> bool {
@@ -479,6 +530,30 @@ fn with_pod_template(manifest: &Value, revision: &Stored<ControllerRevision>) ->
                 &["template"],
             ));
             *value = json!(value.to_string());
+        }
+    }
+    set
+}
+
+/// A StatefulSet with the new immutable fields, and with the labels and mounts that they need.
+fn with_fields(set: &Value, change: &FieldChange) -> Value {
+    let mut set = set.clone();
+    for (field, value) in &change.fields {
+        remove(&mut set, "/spec", field);
+        if !value.is_null() {
+            set["spec"][field] = value.clone();
+        }
+    }
+
+    let template = &mut set["spec"]["template"];
+    let former = &change.former_labels;
+    template["metadata"]["labels"] = json!(relabelled(former, former, &change.labels));
+    for mount in mounts(&mut template["spec"]) {
+        if let Some(name) = mount["name"]
+            .as_str()
+            .and_then(|old| change.renamed.get(old))
+        {
+            mount["name"] = json!(name);
         }
     }
     set

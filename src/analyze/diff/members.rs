@@ -1,0 +1,235 @@
+//! The members that are removed, added and restarted.
+
+use super::{Kind, Prediction, Running, Update};
+use crate::analyze::facts::upgrade::short_image;
+use crate::model::{
+    Call, Change, ClaimPolicy, Command, MAX_MEMBERS, PodName, Request, Severity, UpdateStrategy,
+    Workload, new_labels,
+};
+use crate::phrase::{agree, few, kubectl};
+
+/// The most differences of a pod template that are listed.
+const SHOWN_CHANGES: usize = 2;
+
+pub(super) fn predict(update: &Update<'_>) -> Vec<Prediction> {
+    // Without the field, Helm and kubectl keep what an autoscaler or a user has set.
+    let mut new = update.new.clone();
+    if !update.new_spec.sets("replicas") {
+        new.replicas = update.old.replicas;
+    }
+    if !update.new_spec.sets("updateStrategy") && update.old.is_rollout_held() {
+        new.update = UpdateStrategy::OnDelete;
+    }
+    let found = [
+        removed(update, &new),
+        added(update, &new),
+        restarted(update, &new),
+    ];
+    found.into_iter().flatten().collect()
+}
+
+/// The members of `set`, from the highest ordinal, for which `is_listed` holds.
+fn members(set: &Workload, is_listed: impl Fn(u32) -> bool) -> Vec<PodName> {
+    let ordinals = set
+        .ordinals()
+        .take(MAX_MEMBERS)
+        .filter(|one| is_listed(*one));
+    let mut members: Vec<_> = ordinals.map(|ordinal| set.pod_name(ordinal)).collect();
+    members.reverse();
+    members
+}
+
+fn claims(set: &Workload, members: &[PodName]) -> Vec<String> {
+    let claims = members.iter().flat_map(|member| set.claims_of(member));
+    let claims = claims.filter(|(_, name)| !set.has_plain_claim(name));
+    claims.map(|(_, name)| format!("pvc/{name}")).collect()
+}
+
+fn removed(update: &Update<'_>, new: &Workload) -> Option<Prediction> {
+    let Update { running, old, .. } = *update;
+    let removed = members(old, |ordinal| !new.ordinals().contains(&ordinal));
+    if removed.is_empty() {
+        return None;
+    }
+
+    let mut details = Vec::new();
+    let primary = removed.iter().find(|member| running.is_primary(member));
+    details.extend(primary.map(|primary| format!("{primary} is the primary: writes stop")));
+    let deleted = claims(old, &removed);
+    if new.when_scaled == ClaimPolicy::Delete && !deleted.is_empty() {
+        let predicate = agree(deleted.len(), "is DELETED (whenScaled: Delete)");
+        details.push(format!("{} {predicate}", few(&deleted)));
+    }
+    let severity = if details.is_empty() {
+        Severity::Warning
+    } else {
+        Severity::Critical
+    };
+
+    let predicate = agree(removed.len(), "is removed without a drain");
+    let message = format!("{} {predicate}", few(&removed));
+    let finding = Prediction::new(severity, Kind::MembersRemoved, old, message).details(details);
+    if new.first_ordinal != old.first_ordinal || new.replicas == 0 {
+        return Some(finding.option("keep replicas and ordinals in the manifests", None));
+    }
+    let request = Request::ScaleDown {
+        set: old.name(),
+        replicas: new.replicas,
+    };
+    Some(finding.option("before the upgrade, scale down", running.plugin(request)))
+}
+
+fn added(update: &Update<'_>, new: &Workload) -> Option<Prediction> {
+    let old = update.old;
+    let mut added = members(new, |ordinal| !old.ordinals().contains(&ordinal));
+    added.reverse();
+    if added.is_empty() {
+        return None;
+    }
+
+    let message = format!("{} {}", few(&added), agree(added.len(), "is added"));
+    let finding = Prediction::new(Severity::Note, Kind::MembersAdded, old, message);
+    if new.first_ordinal != old.first_ordinal || !update.running.engine.addition.is_verified {
+        return Some(finding);
+    }
+    let scale_up = kubectl(
+        "stateful scale-up {} --replicas {} -n {}",
+        &[&old.meta.name, &new.replicas, &old.meta.namespace],
+    );
+    Some(finding.option(
+        "before the upgrade, let each one join and sync",
+        Command::from(Call::Line(scale_up)),
+    ))
+}
+
+fn restarted(update: &Update<'_>, new: &Workload) -> Option<Prediction> {
+    let Update { running, old, .. } = *update;
+    let note = |message: String| Prediction::new(Severity::Note, Kind::Restart, old, message);
+    let changes = template_changes(update);
+    if changes.is_empty() {
+        let why = "a report lacks variables, arguments and annotations";
+        let unknown = note(format!("it is unknown whether pods restart: {why}"));
+        return running.input.is_report.then_some(unknown);
+    }
+    let changes = summarise(update, changes);
+
+    let rollout = running.plugin(Request::Rollout {
+        set: old.name(),
+        revision: None,
+    });
+    let restarted = members(old, |ordinal| {
+        new.ordinals().contains(&ordinal) && !new.is_held_by_partition(ordinal)
+    });
+    if new.update == UpdateStrategy::OnDelete || restarted.is_empty() {
+        let finding = note("the pod template changes, but no pod restarts by itself".to_owned());
+        let action = "after the upgrade, restart them by roles";
+        return Some(finding.details(changes).option(action, rollout));
+    }
+
+    let is_alone = running.input.snapshot.database_of(old).len() == 1 && old.replicas == 1;
+    let primary = restarted.iter().find(|member| running.is_primary(member));
+    let clients = match primary {
+        _ if is_alone => "the database is down meanwhile".to_owned(),
+        Some(primary) => format!("no writes while {primary}, the primary, is down"),
+        None if restarted
+            .iter()
+            .all(|member| running.topology.has_role(member)) =>
+        {
+            "clients must reconnect".to_owned()
+        }
+        None => "the roles are unknown, so writes may stop".to_owned(),
+    };
+    let order = if restarted.len() > 1 {
+        ", in this order"
+    } else {
+        ""
+    };
+    let verb = agree(restarted.len(), "restarts");
+    let finding = note(format!("{} {verb}{order}: {clients}", few(&restarted))).details(changes);
+    if old.replicas == 1 || !running.engine.is_verified {
+        return Some(finding);
+    }
+
+    // An upgrade that sets the strategy ends a hold, or fails on it.
+    Some(if update.new_spec.sets("updateStrategy") {
+        let action = "to restart by roles, upgrade with the updateStrategy OnDelete; then";
+        finding.option(action, rollout)
+    } else {
+        let hold = running.plugin(Request::HoldRollout(old.name()));
+        finding.option(
+            "to restart by roles, hold them, upgrade, and run `rollout`",
+            hold,
+        )
+    })
+}
+
+/// The new images, and the first of the other changes. Charts change labels with each version.
+fn summarise(update: &Update<'_>, mut changes: Vec<String>) -> Vec<String> {
+    let mut lines = Vec::new();
+    for old in &update.old.template.containers {
+        let mut containers = update.new.template.containers.iter();
+        let Some(new) = containers.find(|new| new.name == old.name && new.image != old.image)
+        else {
+            continue;
+        };
+        let (from, to) = (short_image(&old.image), short_image(&new.image));
+        let line = if from == to {
+            format!("image {from} has another registry or digest")
+        } else {
+            format!("image {from} -> {to}")
+        };
+        if !lines.contains(&line) {
+            lines.push(line);
+        }
+    }
+    if !lines.is_empty() {
+        changes.retain(|change| !change.contains(".image "));
+    }
+
+    changes.sort_by_key(|change| change.starts_with("metadata."));
+    lines.append(&mut changes);
+    if lines.len() > SHOWN_CHANGES + 1 {
+        let hidden = lines.split_off(SHOWN_CHANGES);
+        lines.push(format!("and {} more", hidden.len()));
+    }
+    lines
+}
+
+/// Without the labels that `recreate` gives to the running pods.
+fn template_changes(update: &Update<'_>) -> Vec<String> {
+    let Update {
+        old,
+        old_spec,
+        new_spec,
+        ..
+    } = update;
+    if old_spec.immutable_differences(new_spec).is_empty() {
+        return old_spec.template_differences(new_spec);
+    }
+    let labels = new_labels(old, update.new);
+    old_spec.with_labels(&labels).template_differences(new_spec)
+}
+
+/// A StatefulSet of the release that the manifests lack.
+pub(super) fn of_deleted_set(running: &Running<'_>) -> Prediction {
+    let set = running.old;
+    let message = "Helm deletes it with its pods: the manifests no longer have it";
+    let finding = Prediction::new(Severity::Critical, Kind::StatefulsetDeleted, set, message);
+    let claims = claims(set, &members(set, |_| true));
+    if claims.is_empty() {
+        return finding;
+    }
+
+    if set.when_deleted == ClaimPolicy::Retain {
+        return finding.details([format!(
+            "{} {}",
+            few(&claims),
+            agree(claims.len(), "is kept")
+        )]);
+    }
+    let predicate = agree(claims.len(), "is DELETED with it (whenDeleted: Delete)");
+    let retain = Command::change(&set.meta.namespace, Change::RetainWhenDeleted(set.name()));
+    finding
+        .details([format!("{} {predicate}", few(&claims))])
+        .option("before the upgrade, keep the PVCs", retain)
+}

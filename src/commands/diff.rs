@@ -1,0 +1,267 @@
+//! `diff`: shows what manifests would do to the running databases.
+
+use itertools::Itertools;
+
+use super::Context;
+use super::engine_args::ProbeArgs;
+use super::manifest_args::ManifestArgs;
+use crate::analyze::diff::{self, Input, SetDiff};
+use crate::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES, group_by_links, group_by_objects};
+use crate::archive::{self, Documents};
+use crate::cluster::Cluster;
+use crate::collect::{Keep, ReadRequest, probe_members, read_cluster, read_specs};
+use crate::failure::{Failure, FailureKind};
+use crate::model::{Manifests, Namespace, Resource, SetSpecs, Snapshot};
+use crate::phrase::{few, text};
+use crate::ui::Written;
+use crate::view::diff::DiffList;
+use crate::view::{self, AddFlags, json};
+use crate::{journal, wire};
+
+/// Without these, an object that is not found may exist.
+const REQUIRED: [Resource; 4] = [
+    Resource::StatefulSets,
+    Resource::Pods,
+    Resource::Claims,
+    Resource::Services,
+];
+
+/// Arguments of `diff`.
+#[derive(Clone, Debug, clap::Args)]
+#[command(after_help = "Examples:
+  # Show what the output of `helm template` would do; exit with code 8 for a problem
+  kubectl stateful diff -f upgrade.yaml -n shop
+
+  # The same as JSON
+  kubectl stateful diff -f upgrade.yaml -o json
+
+  # Compare with a saved snapshot, without a cluster
+  kubectl stateful diff -f upgrade.yaml --from db.json")]
+pub struct Args {
+    #[command(flatten)]
+    manifests: ManifestArgs,
+    /// Compare with a file, directory, .tar.gz or .zip instead of a cluster: a report, or output of
+    /// kubectl -o yaml|json
+    #[arg(long, value_name = "FILE|DIR|-", value_hint = clap::ValueHint::AnyPath,
+          value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    from: Option<String>,
+    /// Output format
+    #[arg(long, short, value_enum, value_name = "FORMAT")]
+    output: Option<Output>,
+    #[command(flatten)]
+    probes: ProbeArgs,
+}
+
+/// Output formats.
+#[derive(Clone, Copy, Debug, clap::ValueEnum)]
+enum Output {
+    Json,
+    Yaml,
+}
+
+/// The manifests, and the state of their namespace.
+pub(super) struct Compared {
+    namespace: Namespace,
+    manifests: Manifests,
+    snapshot: Snapshot,
+    specs: SetSpecs,
+    is_report: bool,
+    /// The StatefulSets that the manifests do not concern.
+    others: Vec<String>,
+}
+
+/// Shows what the manifests would do.
+///
+/// # Errors
+/// If they or the cluster cannot be read, or there is a problem.
+pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
+    if args.manifests.uses_stdin() && args.from.as_deref() == Some("-") {
+        let message = "only one of -f and --from can be standard input";
+        return Err(Failure::new(FailureKind::Usage, message));
+    }
+    let documents = args.manifests.read()?;
+    let criteria = &args.probes.engine.criteria(DEFAULT_MAX_LAG_BYTES);
+    let compared = if let Some(path) = &args.from {
+        read_file(path, documents, criteria, context)?
+    } else {
+        let cluster = &Cluster::connect(&context.connect).await?;
+        let (namespace, manifests) =
+            context.decode_manifests(documents, cluster.default_namespace())?;
+        let request = &ReadRequest {
+            hooks: !args.probes.no_hooks,
+            ..args
+                .probes
+                .engine
+                .read_request(&namespace, args.probes.probing(None))
+        };
+        Box::pin(Compared::read(
+            cluster, request, namespace, manifests, context,
+        ))
+        .await?
+    };
+
+    let diffs = compared.diffs(&args.manifests, criteria);
+    print(diffs.clone(), args.output, context)?;
+    explain_gaps(&compared, context);
+    if diffs.iter().any(|set| set.problems().next().is_some()) {
+        return Err(Failure::silent(FailureKind::Findings));
+    }
+    Ok(())
+}
+
+impl Compared {
+    /// Reads the databases that the manifests concern.
+    pub(super) async fn read(
+        cluster: &Cluster,
+        request: &ReadRequest,
+        namespace: Namespace,
+        manifests: Manifests,
+        context: &Context,
+    ) -> Result<Self, Failure> {
+        let progress = context.ui.progress("reading the cluster's objects");
+        let report_progress = |message: &str| progress.set(message);
+        let now = (context.now)();
+        let mut collected =
+            read_cluster(cluster, request, Keep::Nothing, now, &report_progress).await?;
+        if let Some(gap) = REQUIRED.iter().find_map(|one| collected.snapshot.gap(*one)) {
+            return Err(Failure::new(FailureKind::Unreachable, gap.to_string())
+                .hint(super::change::RBAC_HINT));
+        }
+
+        let others = select(&mut collected.snapshot, &manifests)?;
+        let journals = context.namespaces.journal_namespace();
+        journal::read_unfinished(
+            cluster,
+            journals.as_ref(),
+            &mut collected.snapshot,
+            context.now,
+        )
+        .await;
+        probe_members(cluster, request, &mut collected, &report_progress).await;
+        Ok(Self {
+            specs: read_specs(cluster, &namespace).await?,
+            namespace,
+            manifests,
+            snapshot: collected.snapshot,
+            is_report: false,
+            others,
+        })
+    }
+
+    pub(super) fn diffs(&self, source: &ManifestArgs, criteria: &Criteria) -> Vec<SetDiff> {
+        diff::diff(&Input {
+            manifests: &self.manifests,
+            snapshot: &self.snapshot,
+            specs: &self.specs,
+            is_report: self.is_report,
+            source: &source.flags(),
+            criteria,
+        })
+    }
+}
+
+fn read_file(
+    path: &str,
+    documents: Documents,
+    criteria: &Criteria,
+    context: &Context,
+) -> Result<Compared, Failure> {
+    let mut contents = archive::read_with_specs(path, std::io::stdin().lock(), (context.now)())?;
+    for problem in &contents.problems {
+        context.ui.warn(problem);
+    }
+    let sets = contents.snapshot.workloads.iter();
+    let only = sets
+        .map(|set| set.meta.namespace.as_str())
+        .all_equal_value();
+    let (namespace, mut manifests) =
+        context.decode_manifests(documents, only.unwrap_or("default"))?;
+    if contents.is_own {
+        for spec in manifests.specs.values_mut() {
+            let set = serde_json::json!({"spec": spec.0});
+            spec.0 = wire::scrub::<wire::StatefulSet>(set)["spec"].take();
+        }
+    }
+
+    let snapshot = &mut contents.snapshot;
+    snapshot
+        .workloads
+        .retain(|set| set.meta.namespace == namespace);
+    snapshot
+        .services
+        .retain(|one| one.meta.namespace == namespace);
+    snapshot
+        .claims
+        .retain(|one| one.meta.namespace == namespace);
+    snapshot.pdbs.retain(|one| one.meta.namespace == namespace);
+    group_by_objects(snapshot);
+    group_by_links(snapshot, criteria);
+    let others = select(snapshot, &manifests)?;
+    contents.record_gaps();
+    Ok(Compared {
+        namespace,
+        manifests,
+        snapshot: contents.snapshot,
+        specs: contents.specs,
+        is_report: contents.is_own,
+        others,
+    })
+}
+
+/// Keeps the databases that the manifests concern, and returns the names of the other StatefulSets.
+fn select(snapshot: &mut Snapshot, manifests: &Manifests) -> Result<Vec<String>, Failure> {
+    let sets = snapshot.workloads.iter();
+    let concerned = sets.filter(|set| diff::concerns(manifests, snapshot, set));
+    let concerned: Vec<_> = concerned.map(|set| set.meta.name.clone()).collect();
+    let others = snapshot.select(|set| concerned.contains(&set.meta.name));
+    snapshot.skip_oversized();
+    if let Some(skipped) = snapshot.skipped.first() {
+        return Err(Failure::new(FailureKind::Unreachable, skipped.to_string()));
+    }
+    Ok(others.into_iter().map(|set| set.meta.name).collect())
+}
+
+fn print(
+    mut diffs: Vec<SetDiff>,
+    output: Option<Output>,
+    context: &Context,
+) -> Result<(), Failure> {
+    let text = if let Some(format) = output {
+        diffs.add_flags(context.ui.flags());
+        let list = DiffList::new(&diffs);
+        let document = match format {
+            Output::Json => json::document(&list),
+            Output::Yaml => json::yaml_document(&list),
+        };
+        document.map_err(|error| Failure::new(FailureKind::Unexpected, error.to_string()))?
+    } else {
+        view::diff::diffs(&diffs, &context.ui.screen())
+    };
+    let (Written::All | Written::ReaderGone) = context.ui.print(&text)?;
+    Ok(())
+}
+
+/// Says what was not compared, so that silence is not taken for safety.
+fn explain_gaps(compared: &Compared, context: &Context) {
+    let Compared {
+        namespace,
+        snapshot,
+        others,
+        ..
+    } = compared;
+    for gap in REQUIRED.iter().filter_map(|one| snapshot.gap(*one)) {
+        context.ui.warn(&gap.to_string());
+    }
+    if !snapshot.workloads.is_empty() {
+        return;
+    }
+    let message = text!("the manifests change no running StatefulSet of namespace {namespace}");
+    if others.is_empty() {
+        context.ui.status(&message);
+    } else {
+        let hint = "check the name of the release";
+        context
+            .ui
+            .warn(&text!("{}, which has {}: {hint}", message, few(others)));
+    }
+}

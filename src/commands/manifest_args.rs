@@ -1,0 +1,90 @@
+//! The flag `-f`, and the namespace that its manifests are for.
+
+use itertools::Itertools;
+
+use super::Context;
+use crate::archive::{self, ArchiveError, Documents};
+use crate::failure::{Failure, FailureKind};
+use crate::model::{Manifests, Namespace, is_name};
+use crate::phrase::{list, name_or_quote, quote};
+
+/// The manifests of a command.
+#[derive(Clone, Debug, clap::Args)]
+pub(super) struct ManifestArgs {
+    /// File or directory with the new manifests, such as the output of `helm template`; - is
+    /// standard input
+    #[arg(long, short = 'f', value_name = "FILE|DIR|-", required = true,
+          value_hint = clap::ValueHint::AnyPath,
+          value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    filename: Vec<String>,
+}
+
+impl ManifestArgs {
+    pub(super) fn uses_stdin(&self) -> bool {
+        self.filename.iter().any(|path| path == "-")
+    }
+
+    /// The flags by which another command reads the same files.
+    pub(super) fn flags(&self) -> String {
+        let paths = self.filename.iter();
+        paths.map(|path| format!("-f {}", quote(path))).join(" ")
+    }
+
+    pub(super) fn read(&self) -> Result<Documents, Failure> {
+        archive::read_manifests(&self.filename, std::io::stdin().lock())
+            .map_err(|error| invalid(&error))
+    }
+}
+
+fn invalid(error: &ArchiveError) -> Failure {
+    Failure::new(FailureKind::Usage, error.to_string())
+        .hint("pass rendered manifests, as `helm template` or `kustomize build` prints them")
+}
+
+impl Context {
+    /// Decodes the manifests for the namespace of `-n`, else for the one that they name, else for
+    /// `default`.
+    pub(super) fn decode_manifests(
+        &self,
+        documents: Documents,
+        default: &str,
+    ) -> Result<(Namespace, Manifests), Failure> {
+        let usage = |message: String| Failure::new(FailureKind::Usage, message);
+        if self.namespaces.all_namespaces {
+            return Err(usage(
+                "this command works in one namespace: -A is not supported".into(),
+            ));
+        }
+        let named: Vec<String> = documents
+            .namespaces()
+            .flatten()
+            .unique()
+            .map(name_or_quote)
+            .collect();
+        let has_unnamed = documents.namespaces().any(|namespace| namespace.is_none());
+
+        let namespace = match (self.namespaces.explicit_namespace(), &named[..]) {
+            (Some(given), [_, ..]) if !has_unnamed && !named.iter().any(|one| one == given) => {
+                let message = format!(
+                    "the manifests are for namespace {}, not {given}",
+                    list(&named)
+                );
+                return Err(usage(message).hint("pass the same -n to `helm template`"));
+            }
+            (Some(given), _) => given,
+            (None, []) => default,
+            (None, [only]) if is_name(only) && (!has_unnamed || only == default) => only,
+            (None, _) => {
+                let message = "the manifests have StatefulSets in several namespaces".to_owned();
+                return Err(usage(message).hint("choose one with -n"));
+            }
+        };
+        self.namespaces
+            .of_manifests
+            .get_or_init(|| namespace.to_owned());
+        let manifests = documents
+            .decode(namespace)
+            .map_err(|error| invalid(&error))?;
+        Ok((namespace.into(), manifests))
+    }
+}

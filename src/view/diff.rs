@@ -1,0 +1,131 @@
+//! What manifests would do: a headline for each StatefulSet, and its findings.
+
+use serde::Serialize;
+
+use super::paragraph::{self, Paragraph};
+use super::style::{CRITICAL, DIM, HEADLINE, PLAIN, WARNING};
+use super::{Screen, json};
+use crate::analyze::diff::{Prediction, SetDiff};
+use crate::model::Severity;
+use crate::phrase::count;
+
+/// The output of `diff -o json`.
+#[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct DiffList<'a> {
+    api_version: &'static str,
+    kind: &'static str,
+    /// Whether no StatefulSet has a critical finding or a warning.
+    safe: bool,
+    items: &'a [SetDiff],
+}
+
+impl<'a> DiffList<'a> {
+    pub fn new(items: &'a [SetDiff]) -> Self {
+        Self {
+            api_version: json::API_VERSION,
+            kind: "DiffList",
+            safe: items.iter().all(|set| set.problems().next().is_none()),
+            items,
+        }
+    }
+}
+
+/// Draws all StatefulSets.
+pub fn diffs(diffs: &[SetDiff], screen: &Screen) -> String {
+    let sections: Vec<_> = diffs.iter().map(|diff| section(diff, screen)).collect();
+    sections.join("\n")
+}
+
+fn section(diff: &SetDiff, screen: &Screen) -> String {
+    let verdict = match diff.problems().count() {
+        0 if diff.findings.is_empty() => "no member is affected".to_owned(),
+        0 => "no problem found".to_owned(),
+        problems => count(problems, "problem"),
+    };
+    let SetDiff {
+        name,
+        namespace,
+        engine,
+        ..
+    } = diff;
+    let mut out = String::new();
+    Paragraph {
+        prefix: "",
+        prefix_style: PLAIN,
+        body: &format!("statefulset/{name} in {namespace}, {engine}: {verdict}"),
+        body_style: HEADLINE,
+        indent: 2,
+    }
+    .write(&mut out, screen);
+
+    let labels = diff.findings.iter().map(|one| one.severity.word().len());
+    let indent = labels.max().unwrap_or_default() + 2;
+    // A command that several findings need is shown once.
+    let mut shown = Vec::new();
+    for finding in &diff.findings {
+        out.push('\n');
+        write_finding(&mut out, finding, indent, screen);
+        // Advice on a restart would distract from the problems.
+        if finding.severity == Severity::Note && diff.problems().next().is_some() {
+            continue;
+        }
+        for option in &finding.options {
+            let command = option.command.as_ref();
+            let command = command.map(|command| command.line().render(&screen.flags));
+            if command.is_some() && shown.contains(&command) {
+                line(
+                    &mut out,
+                    indent,
+                    "- ",
+                    "the command above mends that too",
+                    screen,
+                );
+                continue;
+            }
+            line(
+                &mut out,
+                indent,
+                "- ",
+                &option.action.render(&screen.flags),
+                screen,
+            );
+            if let Some(command) = &command {
+                paragraph::command(&mut out, indent + 2, command, screen);
+            }
+            shown.push(command);
+        }
+    }
+    out
+}
+
+fn write_finding(out: &mut String, finding: &Prediction, indent: usize, screen: &Screen) {
+    let prefix_style = match finding.severity {
+        Severity::Critical => CRITICAL,
+        Severity::Warning => WARNING,
+        Severity::Note => DIM,
+    };
+    Paragraph {
+        prefix: &format!("{:indent$}", finding.severity.word()),
+        prefix_style,
+        body: &finding.message,
+        body_style: PLAIN,
+        indent,
+    }
+    .write(out, screen);
+    for detail in &finding.details {
+        line(out, indent, "| ", detail, screen);
+    }
+}
+
+fn line(out: &mut String, indent: usize, label: &str, body: &str, screen: &Screen) {
+    Paragraph {
+        prefix: &(" ".repeat(indent) + label),
+        prefix_style: PLAIN,
+        body,
+        body_style: PLAIN,
+        indent: indent + label.len(),
+    }
+    .write(out, screen);
+}
