@@ -125,8 +125,13 @@ fn a_node_with_the_local_volume_of_another_namespace_is_not_free() {
         "{output:?}"
     );
 
-    // With all namespaces, the volume is named as one that stays. Without it, the node is free.
+    // With all namespaces, its PVC is named as one that stays. Without it, the node is free. A
+    // scene has PVCs in only one namespace.
     let hint = output.stderr.split('`').nth(1).unwrap();
+    scene.patch(
+        "persistentvolumes/wiki-db",
+        json!({"spec": {"claimRef": {"namespace": "shop"}}}),
+    );
     let output = scene.shell(&format!("{hint} --yes")).expect_exit(4);
     assert!(output.contains("does not move: pvc/wiki-db"), "{output:?}");
     scene.cluster(|cluster| cluster.remove("persistentvolumes/wiki-db"));

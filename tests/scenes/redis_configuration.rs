@@ -269,8 +269,12 @@ fn a_failover_continues_if_the_memory_of_its_candidate_cannot_be_saved() {
         Some(answer)
     });
     let line = "promote redis --failover --to 1 --accept-loss any --yes";
-    let run = scene.start(&line.split(' ').collect::<Vec<_>>());
-    run.wait_for_text("could not save the unsaved configuration of redis-1");
-    run.wait_for_text("[2/");
-    run.interrupt();
+    // The scene cannot complete an exchange, so only the first steps count.
+    let output = scene.run(&line.split(' ').collect::<Vec<_>>());
+    for text in [
+        "could not save the unsaved configuration of redis-1",
+        "fence redis-0: unbind its volumes, and keep them: done",
+    ] {
+        assert!(output.contains(text), "{output:?}");
+    }
 }

@@ -14,7 +14,10 @@ server=
 for file in /proc/[0-9]*/stat; do
   read -r pid name _ parent _ _ _ _ _ _ _ _ _ _ _ _ _ _ _ _ _ started _ 2>/dev/null <"$file" || continue
   case $parent:$name in
-    0:*) if [ "$pid" != 1 ] && [ "$pid" != $$ ]; then exit 0; fi ;;
+    0:*)
+      # Neither have the shells of the plugin, whose name is $0.
+      case $pid:$(tr '\0' ' ' 2>/dev/null <"/proc/$pid/cmdline") in 1:* | *"$0"*) ;; *) exit 0 ;; esac
+      ;;
     # The pod may be a new one already.
     '1:(redis-server)' | '1:(valkey-server)') if [ $((${uptime%.*} - started / 100)) -gt 10 ]; then server=$pid; fi ;;
   esac
