@@ -144,9 +144,9 @@ fn upgrade_with(tool: &'static str) {
     assert_eq!(pods(namespace), before);
     namespace.until_field("pdb/db", "{.status.currentHealthy}", "3");
     namespace.stateful(&["status", "db", "--wait"]).ok();
-    let writes = writer.end_without_loss();
+    let count = writer.end_without_loss();
     proves(format!(
-        "a refused upgrade is mended; all {writes} writes exist"
+        "a refused upgrade is mended; all {count} writes exist"
     ));
 }
 
@@ -197,9 +197,9 @@ fn a_renamed_template_and_a_new_governing_service_keep_the_data() {
     assert_eq!(namespace.claims().len(), 3, "{:?}", namespace.claims());
     assert_eq!(namespace.field("pod/db-0", "{.spec.subdomain}"), "db-hl");
     assert_eq!(pods(namespace), restarted);
-    let writes = writer.end_without_loss();
+    let count = writer.end_without_loss();
     proves(format!(
-        "each member has its volume, and all {writes} writes"
+        "each member has its volume, and all {count} writes"
     ));
 }
 
@@ -225,8 +225,8 @@ fn a_member_that_fails_before_the_restart_for_a_renamed_template_comes_back() {
 
     namespace.changes(&["resume", "db", "--yes"]);
     namespace.stateful(&["status", "db", "--wait"]).ok();
-    let writes = writer.end_without_loss();
-    proves(format!("all {writes} writes exist"));
+    let count = writer.end_without_loss();
+    proves(format!("all {count} writes exist"));
 }
 
 #[test]
@@ -277,9 +277,9 @@ fn a_recreation_that_is_killed_at_any_request_is_resumed_or_undone() {
         );
     }
     assert_eq!(writer.take_failures(), "");
-    let writes = writer.end_without_loss();
+    let count = writer.end_without_loss();
     proves(format!(
-        "{} of {all} kills at {requests} requests: the same pods, and {writes} writes succeeded",
+        "{} of {all} kills at {requests} requests: the same pods, and {count} writes succeeded",
         chosen.len()
     ));
 }
