@@ -1,5 +1,7 @@
 //! The flag `-f`, and the namespace that its manifests are for.
 
+use std::io::IsTerminal;
+
 use itertools::Itertools;
 
 use super::Context;
@@ -31,8 +33,14 @@ impl ManifestArgs {
     }
 
     pub(super) fn read(&self) -> Result<Documents, Failure> {
-        archive::read_manifests(&self.filename, std::io::stdin().lock())
-            .map_err(|error| invalid(&error))
+        let stdin = std::io::stdin().lock();
+        // A command that `diff` has printed was pasted without its pipe, and would wait silently.
+        if self.uses_stdin() && stdin.is_terminal() {
+            let message = "-f - reads a pipe, but the standard input is a terminal";
+            return Err(Failure::new(FailureKind::Usage, message)
+                .hint("put `helm template ... |` before the command, or pass a file"));
+        }
+        archive::read_manifests(&self.filename, stdin).map_err(|error| invalid(&error))
     }
 }
 

@@ -425,6 +425,9 @@ fn recreate_refuses_to_take_a_volume_or_a_pod_of_a_selector() {
 fn recreate_asks_on_the_terminal_if_its_input_is_a_pipe() {
     let scene = before_upgrade();
     let file = scene.file("upgrade.yaml", &relabelled());
+    let without_pipe = scene.start_on_terminal(&["recreate", "-f", "-"]);
+    assert!(without_pipe.wait().expect_exit(2).contains("reads a pipe"));
+
     let run = scene.start_on_terminal(&["recreate", "-f", "-", "<", &file]);
     run.wait_for_text("[y/N]");
     run.send_keys("y\n");
