@@ -115,8 +115,9 @@ fn beside_former_claim() -> Scene {
 /// Has the sources that the examples of the book name.
 pub(crate) fn beside_sources_of_the_book() -> Scene {
     one_member(|scene, _| {
-        crate::other_data::add_old_claim(scene, "data-old-0");
-        crate::other_data::add_old_claim(scene, "postgres-data");
+        for claim in ["data-old-0", "db-data", "postgres-data"] {
+            crate::other_data::add_old_claim(scene, claim);
+        }
         let mut volume = local_volume("disk-7", "node-2", "Retain");
         volume["spec"]["claimRef"] = json!({"namespace": "old", "name": "data", "uid": "gone"});
         scene.add("persistentvolumes", volume);
