@@ -182,7 +182,10 @@ impl Job<'_> {
         };
         let overrides = &self.args.allow.overrides();
         Box::pin(change.plan_and_run(workload.clone(), overrides, build_plan)).await?;
-        let Some(plan) = last.take().filter(|_| change.applies_changes()) else {
+        if !change.applies_changes() {
+            return Ok(true);
+        }
+        let Some(plan) = last.take() else {
             return Ok(true);
         };
 

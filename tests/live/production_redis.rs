@@ -83,7 +83,7 @@ fn a_rewritten_file_outside_the_pvc_loses_no_key() {
         TWO_MEMBERS,
         ("'appendonly yes'", "'appendonly no'"),
         ("redis.conf", "/tmp/redis.conf"),
-        // Without its file, each start sets the role anew.
+        // Without its file, each start sets the role again.
         ("keeps-role: \"true\"", "keeps-role: \"false\""),
     ];
     namespace.start(&edited(&workload("redis"), &changes), "redis", 2);

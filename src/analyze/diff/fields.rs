@@ -61,9 +61,16 @@ fn change_volumes(
     new: &ClaimTemplate,
 ) -> Option<(&'static str, Command)> {
     let set = update.old;
-    let class = new.class.as_ref().filter(|class| !class.is_empty());
-    let class = class.filter(|_| new.class != old.class);
-    let bytes = new.size_bytes.filter(|_| new.size_bytes != old.size_bytes);
+    let class = if new.class == old.class {
+        None
+    } else {
+        new.class.as_ref().filter(|class| !class.is_empty())
+    };
+    let bytes = if new.size_bytes == old.size_bytes {
+        None
+    } else {
+        new.size_bytes
+    };
     let template = (set.claim_templates.len() > 1).then(|| old.name.clone());
     if class.is_none() && bytes > old.size_bytes {
         let request = Request::Resize {

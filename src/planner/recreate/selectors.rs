@@ -115,7 +115,7 @@ fn reselect(
     let names_others = before.expressions.iter().any(|one| {
         change.labels.contains_key(&one.key) && (one.operator != "In" || one.values.len() > 1)
     });
-    if let Some((during, after)) = during.zip(after).filter(|_| !names_others) {
+    if !names_others && let Some((during, after)) = during.zip(after) {
         return Ok(Reselection {
             place: place.clone(),
             before: before.clone(),
