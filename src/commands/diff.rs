@@ -79,7 +79,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         let message = "only one of -f and --from can be standard input";
         return Err(Failure::new(FailureKind::Usage, message));
     }
-    let documents = args.manifests.read()?;
+    let documents = args.manifests.read(&context.ui)?;
     let criteria = &args.probes.engine.criteria(DEFAULT_MAX_LAG_BYTES);
     let compared = if let Some(path) = &args.from {
         read_file(path, documents, criteria, context)?

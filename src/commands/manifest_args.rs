@@ -1,7 +1,5 @@
 //! The flag `-f`, and the namespace that its manifests are for.
 
-use std::io::IsTerminal;
-
 use itertools::Itertools;
 
 use super::Context;
@@ -9,6 +7,7 @@ use crate::archive::{self, ArchiveError, Documents};
 use crate::failure::{Failure, FailureKind};
 use crate::model::{Manifests, Namespace, is_name};
 use crate::phrase::{list, name_or_quote, quote};
+use crate::ui::Ui;
 
 /// The manifests of a command.
 #[derive(Clone, Debug, clap::Args)]
@@ -32,14 +31,14 @@ impl ManifestArgs {
         paths.map(|path| format!("-f {}", quote(path))).join(" ")
     }
 
-    pub(super) fn read(&self) -> Result<Documents, Failure> {
-        let stdin = std::io::stdin().lock();
+    pub(super) fn read(&self, ui: &Ui) -> Result<Documents, Failure> {
         // A command that `diff` has printed was pasted without its pipe, and would wait silently.
-        if self.uses_stdin() && stdin.is_terminal() {
+        if self.uses_stdin() && ui.is_input_terminal() {
             let message = "-f - reads a pipe, but the standard input is a terminal";
             return Err(Failure::new(FailureKind::Usage, message)
                 .hint("put `helm template ... |` before the command, or pass a file"));
         }
+        let stdin = std::io::stdin().lock();
         archive::read_manifests(&self.filename, stdin).map_err(|error| invalid(&error))
     }
 }

@@ -64,7 +64,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         let message = "only this machine could create the StatefulSet again after an interruption";
         return Err(Failure::refused(message).hint("omit --journal local"));
     }
-    let documents = args.manifests.read()?;
+    let documents = args.manifests.read(&context.ui)?;
     if args.manifests.uses_stdin() {
         context.ui.ask_on_controlling_terminal();
     }

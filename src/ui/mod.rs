@@ -173,10 +173,15 @@ impl Ui {
         !matches!(self.size, Size::None)
     }
 
+    /// Whether standard input is a terminal.
+    pub fn is_input_terminal(&self) -> bool {
+        io::stdin().is_terminal()
+    }
+
     /// Whether standard input and output are both terminals. Otherwise a remote terminal would
     /// corrupt the data.
     pub fn is_interactive(&self) -> bool {
-        self.is_terminal() && io::stdin().is_terminal()
+        self.is_terminal() && self.is_input_terminal()
     }
 
     /// Writes a result to standard output, unchanged.

@@ -67,7 +67,7 @@ impl Ui {
 
     /// Whether there is a terminal for questions and their answers.
     pub fn can_ask(&self) -> bool {
-        let has_keyboard = io::stdin().is_terminal()
+        let has_keyboard = self.is_input_terminal()
             || self.is_input_used.load(Ordering::Relaxed) && controlling_terminal().is_ok();
         self.err_is_terminal && has_keyboard
     }
