@@ -127,18 +127,8 @@ impl<F: FnMut(&str, Origin, &mut dyn BufRead) -> Result<(), ArchiveError>> Files
     }
 
     fn of_zip(&mut self, name: &str, input: impl Read) -> Result<(), ArchiveError> {
-        let mut bytes = Vec::new();
-        let mut input = input.take(MAX_ZIP_BYTES);
-        input
-            .read_to_end(&mut bytes)
-            .map_err(ArchiveError::unreadable(name))?;
-        if input.limit() == 0 {
-            return Err(ArchiveError::too_large(
-                name,
-                MAX_ZIP_BYTES,
-                "unpack it, and name the directory",
-            ));
-        }
+        let advice = "unpack it, and name the directory";
+        let bytes = read_whole(name, input, MAX_ZIP_BYTES, advice)?;
         let mut zip = zip::ZipArchive::new(Cursor::new(bytes)).map_err(|_| damaged(name))?;
         let mut left = MAX_BYTES;
         for index in 0..zip.len() {
@@ -166,6 +156,24 @@ impl<F: FnMut(&str, Origin, &mut dyn BufRead) -> Result<(), ArchiveError>> Files
         }
         Ok(())
     }
+}
+
+/// Reads a file into memory. One that reaches the limit is an error, which ends with `advice`.
+pub(super) fn read_whole(
+    name: &str,
+    input: impl Read,
+    limit_bytes: u64,
+    advice: &'static str,
+) -> Result<Vec<u8>, ArchiveError> {
+    let mut bytes = Vec::new();
+    let mut input = input.take(limit_bytes);
+    input
+        .read_to_end(&mut bytes)
+        .map_err(ArchiveError::unreadable(name))?;
+    if input.limit() == 0 {
+        return Err(ArchiveError::too_large(name, limit_bytes, advice));
+    }
+    Ok(bytes)
 }
 
 /// Fails after `left` bytes. The limit can be raised while a library owns the reader.

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use super::files::Files;
+use super::files::{Files, read_whole};
 use super::read::STDIN;
 use super::{ArchiveError, documents, identifiers};
 use crate::model::{Manifests, SetSpec, Workload, is_name};
@@ -60,15 +60,7 @@ pub struct Documents {
 
 impl Documents {
     fn read_file(&mut self, path: &str, input: &mut dyn BufRead) -> Result<(), ArchiveError> {
-        let mut bytes = Vec::new();
-        let mut input = input.take(MAX_FILE_BYTES);
-        input
-            .read_to_end(&mut bytes)
-            .map_err(ArchiveError::unreadable(path))?;
-        if input.limit() == 0 {
-            return Err(ArchiveError::too_large(path, MAX_FILE_BYTES, "split it"));
-        }
-
+        let bytes = read_whole(path, input, MAX_FILE_BYTES, "split it")?;
         self.is_from_helm |= bytes.windows(HELM_MARK.len()).any(|part| part == HELM_MARK);
         documents::read(path, &mut &bytes[..], &mut |object| {
             let Some(kind) = object["kind"].as_str() else {

@@ -115,8 +115,11 @@ impl From<Claim> for model::Claim {
         let is_fenced =
             status.phase == "Lost" && metadata.annotations.contains_key(model::FENCE_LABEL);
         let is_kept = metadata.annotations.contains_key(RESOURCE_POLICY);
-        let release = metadata.annotations.get(model::RELEASE_ANNOTATION);
-        let release = release.filter(|_| !is_kept).cloned();
+        let release = if is_kept {
+            None
+        } else {
+            metadata.annotations.get(model::RELEASE_ANNOTATION).cloned()
+        };
         let renamed_from = metadata
             .annotations
             .get(model::RENAMED_FROM_ANNOTATION)

@@ -308,11 +308,11 @@ fn check_data(situation: &Situation<'_>, restart: &Restart, set: &Workload) -> O
     let revision = working_pods(&pods, &situation.topology)
         .next()?
         .revision()?;
-    let back = kubectl(
+    let rollback = kubectl(
         "stateful rollout {} --to-revision {} -n {}",
         &[&set.meta.name, &revision, &set.meta.namespace],
     );
-    Some(objection.fix(text!("go back with {}", back)))
+    Some(objection.fix(text!("go back with {}", rollback)))
 }
 
 /// The image of the server in the revision of `--to-revision`.
@@ -531,12 +531,12 @@ pub(super) fn stuck_hint(situation: &Situation<'_>, restart: &Restart, row: &Row
         .filter_map(|other| other.revision.as_ref())
         .chain([&set.status.current_revision]);
     let previous = known.find(|old| *old != new && !old.is_empty())?;
-    let back = kubectl(
+    let rollback = kubectl(
         "stateful rollout {} --to-revision {} -n {}",
         &[&set.meta.name, previous, &set.meta.namespace],
     );
     Some(text!(
         "correct the template and run `rollout` again, or go back with {}",
-        back
+        rollback
     ))
 }

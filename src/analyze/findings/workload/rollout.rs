@@ -83,7 +83,7 @@ fn check_template(
     let revision = working_pods(&pods, topology).next()?.revision()?;
     let obstacle = Servers::running(engine, set, &pods, topology).obstacle(set)?;
 
-    let back = context.plugin(Request::Rollout {
+    let rollback = context.plugin(Request::Rollout {
         set: set.name(),
         revision: Some(revision.to_owned()),
     });
@@ -98,7 +98,7 @@ fn check_template(
         finding
             .evidence(obstacle)
             .why("a member whose pod is replaced stays down")
-            .option("return to the template of the running pods", back),
+            .option("return to the template of the running pods", rollback),
     )
 }
 
@@ -230,7 +230,7 @@ fn stuck_finding(context: &SetContext<'_>, command: Option<&Command>) -> Option<
     }
     // Without a number, `rollout undo` selects the last template before this one, which may be
     // broken, too.
-    let (action, back) = match command {
+    let (action, rollback) = match command {
         _ if has_upgraded_member(context) => (
             "correct it; do not go back, because a member already runs the new image",
             None,
@@ -252,7 +252,7 @@ fn stuck_finding(context: &SetContext<'_>, command: Option<&Command>) -> Option<
     ))
     .evidence(reason)
     .why("the controller does not replace it, even after the template is corrected")
-    .option(format!("if the new template is the cause, {action}"), back);
+    .option(format!("if the new template is the cause, {action}"), rollback);
     Some(match command {
         Some(command) => finding.option(
             text!(
