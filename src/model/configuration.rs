@@ -36,6 +36,7 @@ impl std::fmt::Display for EntryKey {
                 write!(f, "{} {}", self.kind, self.name)
             }
             EntryKind::Table => write!(f, "the rows of {}", self.name),
+            EntryKind::Cache => write!(f, "the {} cache", self.name),
             EntryKind::Edits => write!(f, "any edits of {}", self.name),
             EntryKind::Password => write!(f, "the password of {}", self.name),
             EntryKind::Include => write!(f, "the include of {}", self.name),
@@ -71,6 +72,8 @@ pub enum EntryKind {
     Job,
     /// The content of the file to which the setting of this name refers.
     File,
+    /// A cache that clients fill on one member, and must fill again on another one.
+    Cache,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -131,7 +134,11 @@ impl Configuration {
         for key in keys {
             if matches!(
                 key.kind,
-                EntryKind::Table | EntryKind::Edits | EntryKind::Local | EntryKind::Role
+                EntryKind::Table
+                    | EntryKind::Cache
+                    | EntryKind::Edits
+                    | EntryKind::Local
+                    | EntryKind::Role
             ) {
                 continue;
             }

@@ -136,8 +136,14 @@ impl<'s> Handover<'s> {
     /// The ways in which the new primary will not behave like the old one.
     fn caveats(&self, restart: CandidateRestart) -> Vec<String> {
         let mut caveats = Vec::new();
-        if !self.left.is_empty() {
-            caveats.push(format!("NOT carried over: {}", all(&self.left)));
+        let mut left = self.left.clone();
+        // An exchange names them as lost in the restart of the primary.
+        if restart != CandidateRestart::InExchange {
+            let keys = self.wanted.entries.keys();
+            left.extend(keys.filter(|key| key.kind == EntryKind::Cache).cloned());
+        }
+        if !left.is_empty() {
+            caveats.push(format!("NOT carried over: {}", all(&left)));
         }
         let replaced = self.wanted.replaced_on(self.present);
         if !replaced.is_empty() {

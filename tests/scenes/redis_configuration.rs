@@ -278,3 +278,25 @@ fn a_failover_continues_if_the_memory_of_its_candidate_cannot_be_saved() {
         assert!(output.contains(text), "{output:?}");
     }
 }
+
+#[test]
+fn both_kinds_of_switchover_name_the_script_cache() {
+    let scene = redis(AS_STARTED, "cache\tscript\tmemory\tnever\tactive\t-\n");
+    let plan = || {
+        scene
+            .run(&["promote", "redis-1", "--dry-run"])
+            .expect_exit(0)
+    };
+    assert!(plan().contains("LOST from the memory of redis-0: the script cache"));
+
+    let annotations = json!({"kubectl-stateful.io/keeps-role": "true"});
+    scene.patch(
+        "statefulsets/redis",
+        json!({"metadata": {"annotations": annotations}}),
+    );
+    let shown = plan();
+    assert!(
+        shown.contains("NOT carried over: the script cache"),
+        "{shown:?}"
+    );
+}

@@ -290,3 +290,17 @@ fn no_spare_file_outlasts_a_restart_or_an_undo() {
     assert_eq!(set.pods[0].sh("ls /data"), before);
     assert!(redis_cli(&set, 0, "CONFIG GET appendonly").ends_with("no"));
 }
+
+#[test]
+fn loaded_scripts_are_named_but_make_no_difference() {
+    let set = StatefulSet::start(&REDIS);
+    let in_memory = || {
+        let configuration = set.configuration(0);
+        entry_names(&configuration.keys_with(|entry| entry.place == Place::Memory))
+    };
+    assert_eq!(in_memory(), [""; 0]);
+
+    redis_cli(&set, 0, "SCRIPT LOAD return");
+    assert_eq!(in_memory(), ["the script cache"]);
+    assert_eq!(differences(&set), [""; 0]);
+}

@@ -26,6 +26,8 @@ each_line print_entry "$running"
 # These entries are only named: the original of a file is unknown, and no password may be saved on a volume.
 print_lost() { printf '%s\t%s\tmemory\tnever\tactive\t-\n' "$1" "$2"; }
 for file in $edited_files; do print_lost edits "${file##*/}"; done
+# No command lists the scripts. https://redis.io/docs/latest/develop/programmability/eval-intro/#script-cache
+case $server_info in *'cmdstat_script|load:calls='[1-9]* | *cmdstat_evalsha:calls=[1-9]*) print_lost cache script ;; esac
 # Whether nothing in the pod has the value of the setting $1, whose alias is $2.
 is_only_in_memory() {
   look_up "$running" "setting:$1"
