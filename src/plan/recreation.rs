@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::resize::Grant;
-use super::{ObjectRef, VolumeChange};
-use crate::model::{IMMUTABLE_FIELDS, Labels, Selector, is_name};
+use super::{ObjectRef, VolumeChange, WorkloadRef};
+use crate::model::{CLAIM_TEMPLATES, IMMUTABLE_FIELDS, Labels, MAX_MEMBERS, Selector, is_name};
 use crate::phrase::list;
 
 /// The label by which a selector keeps the pods of a StatefulSet while their other labels change.
@@ -172,6 +172,48 @@ impl Recreation {
             SetChange::Fields(change) => Some(change),
             SetChange::Volume(_) => None,
         }
+    }
+
+    /// The ends of the names of the members' PVCs.
+    fn member_names(&self, set: &WorkloadRef) -> Vec<String> {
+        let spec = &self.manifest["spec"];
+        let first = spec["ordinals"]["start"].as_u64().unwrap_or(0);
+        let ordinals = first..first.saturating_add(spec["replicas"].as_u64().unwrap_or(1));
+        ordinals
+            .take(MAX_MEMBERS)
+            .map(|ordinal| format!("{}-{ordinal}", set.name))
+            .collect()
+    }
+
+    /// The old and the new name of each renamed PVC.
+    pub fn renamed_claims(&self, set: &WorkloadRef) -> Vec<(String, String)> {
+        let Some(change) = self.fields() else {
+            return Vec::new();
+        };
+        let mut names = Vec::new();
+        for member in self.member_names(set) {
+            for (from, to) in &change.renamed {
+                names.push((format!("{from}-{member}"), format!("{to}-{member}")));
+            }
+        }
+        names
+    }
+
+    /// The name of each PVC of an added template, with that template.
+    pub fn added_claims(&self, set: &WorkloadRef) -> Vec<(String, &Value)> {
+        let Some(change) = self.fields() else {
+            return Vec::new();
+        };
+        let templates = change.fields.get(CLAIM_TEMPLATES).and_then(Value::as_array);
+        let mut claims = Vec::new();
+        for template in templates.into_iter().flatten() {
+            let name = template["metadata"]["name"].as_str().unwrap_or_default();
+            if change.added.iter().any(|added| added == name) {
+                let members = self.member_names(set).into_iter();
+                claims.extend(members.map(|member| (format!("{name}-{member}"), template)));
+            }
+        }
+        claims
     }
 
     /// What a stage does, in the imperative.

@@ -3,7 +3,7 @@
 
 use crate::support::{
     BackgroundLoops, CommandResult, Fault, FaultyClient, KubectlProxy, Namespace, Running, Single,
-    cases, edited, eventually, load_image, proves, run, workload,
+    cases, edited, eventually, finding, load_image, proves, run, workload,
 };
 
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
@@ -160,6 +160,22 @@ fn helm_4_upgrades_immutable_fields_after_recreate() {
     upgrade_with("helm");
 }
 
+/// Each volume has two PVCs until its pod is replaced, which the standard quota does not allow.
+#[track_caller]
+fn raise_quota_as_printed(namespace: &Namespace, file: &str) {
+    let refused = namespace.stateful(&["recreate", "-f", file, "--yes"]);
+    assert_eq!(
+        (refused.code, namespace.claims().len()),
+        (4, 3),
+        "{refused:?}"
+    );
+    let mut parts = refused.stderr.split('`');
+    let fix = parts.find(|part| part.starts_with("kubectl patch resourcequota"));
+    run("sh", &["-c", fix.expect("a command")]).ok();
+    let limit = "{.status.hard.persistentvolumeclaims}";
+    namespace.until_field("resourcequota/team", limit, "6");
+}
+
 #[test]
 fn a_renamed_template_and_a_new_governing_service_keep_the_data() {
     let namespace = &Namespace::new("db-renamed");
@@ -179,6 +195,7 @@ fn a_renamed_template_and_a_new_governing_service_keep_the_data() {
     let file = namespace.save(&new);
     let diff = namespace.stateful(&["diff", "-f", &file]);
     assert!(diff.stdout.contains("each member starts EMPTY"), "{diff:?}");
+    raise_quota_as_printed(namespace, &file);
     let done = namespace.stateful(&["recreate", "-f", &file, "--yes"]);
     let output = done.combined();
     assert_eq!(output.matches("writes paused").count(), 1, "{output}");
@@ -210,6 +227,7 @@ fn a_member_that_fails_before_the_restart_for_a_renamed_template_comes_back() {
     namespace.start(&old, "db", 3);
     let writer = Writer::start(namespace);
     let file = namespace.save(&old.replace("{name: data", "{name: files"));
+    raise_quota_as_printed(namespace, &file);
 
     let mut run = Running::at_terminal(namespace, &["recreate", "-f", &file]);
     run.confirm();
@@ -223,7 +241,9 @@ fn a_member_that_fails_before_the_restart_for_a_renamed_template_comes_back() {
         "{diff:?}"
     );
 
-    namespace.changes(&["resume", "db", "--yes"]);
+    let report = namespace.until_found("db", "rollout-stuck");
+    let resume = finding(&report, "rollout-stuck")["options"][0]["command"].as_str();
+    namespace.type_line(resume.expect("a command"));
     namespace.stateful(&["status", "db", "--wait"]).ok();
     let count = writer.end_without_loss();
     proves(format!("all {count} writes exist"));

@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use crate::cluster::Cluster;
 use crate::fault::{Fault, When};
 use crate::postgres::{answer_probes, on_three_nodes};
+use crate::preflight::add_quota;
 use crate::report::{finding, suggestion};
 use crate::restart::{add_first_revision, add_revision, change_image};
 use crate::running::Output;
@@ -456,4 +457,16 @@ fn no_rollout_starts_an_image_that_cannot_open_the_data() {
         template["spec"]["containers"][0]["image"],
         "docker.io/library/postgres:17"
     );
+}
+
+#[test]
+fn a_quota_must_have_room_for_all_pvcs_of_a_renamed_template() {
+    for limit in [3, 5] {
+        let scene = before_upgrade();
+        add_quota(&scene, "persistentvolumeclaims", limit);
+        let renamed = changed(&[("{name: data", "{name: files")]);
+        let refused = run_with(&scene, &renamed, &["recreate", "--yes"]).expect_exit(4);
+        let shortage = format!("persistentvolumeclaims 6 (limit {limit})");
+        assert!(refused.contains(&shortage), "{refused:?}");
+    }
 }

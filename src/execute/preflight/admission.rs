@@ -23,7 +23,7 @@ use crate::execute::effects::{
 };
 use crate::model::{Objection, Rule, Snapshot, Verdict, Workload, keeper_name, labels_hint};
 use crate::phrase::{Quote, Text, kubectl, quantity, text};
-use crate::plan::{DebugTarget, ObjectRef, Plan, Relocation, ResizeEffect};
+use crate::plan::{DebugTarget, ObjectRef, Plan, RecreateStage, Relocation, ResizeEffect};
 
 const MAX_CONCURRENT_REQUESTS: usize = 16;
 
@@ -223,6 +223,12 @@ impl Sender<'_> {
             return Some(Problem::Untestable(format!(
                 "the deletion of pvc/{name} once its PV is retained"
             )));
+        }
+        // The ledger reports the quota, with the amount that all new PVCs need.
+        if let Request::Resize(ResizeEffect::Recreate(RecreateStage::CreateClaims, _)) = request
+            && error.is_quota_exceeded()
+        {
+            return None;
         }
         // Older servers do not have the subresource.
         if let Request::Resize(ResizeEffect::Pod { .. }) = request

@@ -17,7 +17,7 @@ use crate::model::{
 use crate::phrase::quantity;
 use crate::plan::{
     Adoption, AdoptionStage, BoundVolume, DebugStage, DebugTarget, Effect, EndpointTarget, Goal,
-    HelperPod, NewVolume, ObjectRef, Plan, RESTORED_PREFIX, Rebinding, RecreateStage,
+    HelperPod, NewVolume, ObjectRef, Plan, RESTORED_PREFIX, Rebinding, RecreateStage, Recreation,
     RelocatedClaim, Relocation, ResizeEffect, Stage, WorkloadRef, restored_claim,
 };
 
@@ -42,7 +42,8 @@ pub(super) enum Need<'a> {
     NextPod(Value),
     /// The `ConfigMaps` that this pod requires must exist.
     ConfigMaps(Value),
-    /// The quotas must have room for an object that the StatefulSet controller creates.
+    /// The quotas must have room for an object that has no [`Self::Creation`], such as one
+    /// that the StatefulSet controller creates.
     Takes(Kind, Value),
     /// The quotas must have room for the growth of a PVC to this manifest.
     Grows(Value),
@@ -552,8 +553,7 @@ impl<'a> Needs<'a> {
         for index in (from..to).take(MAX_SCALED_MEMBERS) {
             let member = set.member(index.into());
             for (name, template) in set.claim_templates(&member) {
-                let claim = json!({"metadata": {"name": name}, "spec": template["spec"]});
-                self.add(Need::Takes(Kind::Pvc, claim));
+                self.new_claim(&name, template);
             }
             if let Some(pod) = self.next_pod(&member) {
                 self.config_maps(&member);
@@ -574,6 +574,9 @@ impl<'a> Needs<'a> {
                 }
             }
         }
+        if let ResizeEffect::Recreate(RecreateStage::CreateClaims, recreation) = effect {
+            self.new_claims(recreation);
+        }
         if !matches!(effect, ResizeEffect::Recreate(RecreateStage::Replace, _)) {
             return;
         }
@@ -587,6 +590,24 @@ impl<'a> Needs<'a> {
                 self.add(Need::Unmet(Box::new(objection)));
             }
         }
+    }
+
+    /// The PVC of a renamed template counts beside the old one, until the pod is replaced.
+    fn new_claims(&mut self, recreation: &Recreation) {
+        let set = &self.source.plan.workload;
+        for (from, to) in recreation.renamed_claims(set) {
+            if let Some(old) = self.objects.claim(&from) {
+                self.new_claim(&to, old.json());
+            }
+        }
+        for (name, template) in recreation.added_claims(set) {
+            self.new_claim(&name, template);
+        }
+    }
+
+    fn new_claim(&mut self, name: &str, template: &Value) {
+        let claim = json!({"metadata": {"name": name}, "spec": template["spec"]});
+        self.add(Need::Takes(Kind::Pvc, claim));
     }
 
     /// A deleted pod must disappear, unless the plan deals with its hold or its fence.

@@ -83,11 +83,6 @@ const EXEMPTIONS: &[Exemption] = &[
         because: "Helm installs a chart without values for labels and security contexts",
     },
     Exemption {
-        tests: "db-renamed",
-        from: &[Condition::Quota],
-        because: "each volume has two PVCs until its pod is replaced",
-    },
-    Exemption {
         tests: "other-chart",
         from: &[Condition::Restricted],
         because: "`adopt --chown` runs as root",

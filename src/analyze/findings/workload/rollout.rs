@@ -252,7 +252,10 @@ fn stuck_finding(context: &SetContext<'_>, command: Option<&Command>) -> Option<
     ))
     .evidence(reason)
     .why("the controller does not replace it, even after the template is corrected")
-    .option(format!("if the new template is the cause, {action}"), rollback);
+    .option(
+        format!("if the new template is the cause, {action}"),
+        rollback,
+    );
     Some(match command {
         Some(command) => finding.option(
             text!(

@@ -11,34 +11,12 @@ use crate::cluster::{Api, ClusterError, Pv, Pvc, elements};
 use crate::execute::effects::binding::{Bindings, temporary_reservation};
 use crate::execute::effects::replacement::next_claim;
 use crate::execute::effects::{StageProgress, pick};
-use crate::model::{CLAIM_TEMPLATES, DATA_SINCE_ANNOTATION, MAX_MEMBERS, RENAMED_FROM_ANNOTATION};
+use crate::model::{CLAIM_TEMPLATES, DATA_SINCE_ANNOTATION, RENAMED_FROM_ANNOTATION};
 use crate::plan::{Origin, Plan};
 
 impl Recreator<'_> {
     fn claims(&self) -> Api<'_, PersistentVolumeClaim> {
         self.cluster.namespaced(&self.set.namespace)
-    }
-
-    /// The ends of the names of the members' PVCs.
-    fn member_names(&self) -> Vec<String> {
-        let spec = &self.planned.manifest["spec"];
-        let first = spec["ordinals"]["start"].as_u64().unwrap_or(0);
-        let ordinals = first..first.saturating_add(spec["replicas"].as_u64().unwrap_or(1));
-        let ordinals = ordinals.take(MAX_MEMBERS);
-        ordinals
-            .map(|ordinal| format!("{}-{ordinal}", self.set.name))
-            .collect()
-    }
-
-    /// The old and the new name of each renamed PVC.
-    fn renamed_claims(&self) -> Vec<(String, String)> {
-        let mut names = Vec::new();
-        for member in self.member_names() {
-            for (from, to) in &self.change.renamed {
-                names.push((format!("{from}-{member}"), format!("{to}-{member}")));
-            }
-        }
-        names
     }
 
     /// The plan for the changes of PVs. The proof of a foreign journal needs the StatefulSet that
@@ -57,7 +35,7 @@ impl Recreator<'_> {
             plan,
         };
         let ownership = bindings.ownership().with_mode(self.mode);
-        for (from, to) in self.renamed_claims() {
+        for (from, to) in self.planned.renamed_claims(self.set) {
             let old = self.claims().get(&from).await?;
             let volume = bindings.volumes().get(old.volume_name()).await?;
             if volume.claim_uid() != old.uid() {
@@ -77,7 +55,7 @@ impl Recreator<'_> {
             }
         }
 
-        for (name, template) in self.added_claims() {
+        for (name, template) in self.planned.added_claims(self.set) {
             if self.claims().find(&name).await?.is_none() {
                 ownership
                     .create_claim(&self.added_claim(template, &name))
@@ -97,25 +75,6 @@ impl Recreator<'_> {
         annotations[DATA_SINCE_ANNOTATION] =
             json!(old.annotation(DATA_SINCE_ANNOTATION).or(created.as_str()));
         claim
-    }
-
-    /// The name of each PVC of an added template, with that template.
-    fn added_claims(&self) -> Vec<(String, &Value)> {
-        let templates = self
-            .change
-            .fields
-            .get(CLAIM_TEMPLATES)
-            .into_iter()
-            .flat_map(elements);
-        let mut claims = Vec::new();
-        for template in templates {
-            let name = template["metadata"]["name"].as_str().unwrap_or_default();
-            if self.change.added.iter().any(|added| added == name) {
-                let members = self.member_names().into_iter();
-                claims.extend(members.map(|member| (format!("{name}-{member}"), template)));
-            }
-        }
-        claims
     }
 
     /// The PVC that the controller would create, if it got as far.
@@ -139,9 +98,14 @@ impl Recreator<'_> {
     /// Deletes the PVCs of this run that have never had data.
     pub(super) async fn delete_claims(&self) -> Result<(), ClusterError> {
         let pods = self.pods().list().await?;
-        let renamed = self.renamed_claims().into_iter().map(|(_, to)| (to, true));
+        let renamed = self
+            .planned
+            .renamed_claims(self.set)
+            .into_iter()
+            .map(|(_, to)| (to, true));
         let added = self
-            .added_claims()
+            .planned
+            .added_claims(self.set)
             .into_iter()
             .map(|(name, _)| (name, false));
         for (name, is_renamed) in renamed.chain(added) {
@@ -178,7 +142,7 @@ impl Recreator<'_> {
             return Ok(StageProgress::Done);
         }
 
-        for (from, to) in self.renamed_claims() {
+        for (from, to) in self.planned.renamed_claims(self.set) {
             let new = self.claims().get(&to).await?;
             let mut volume = bindings.volumes().get(new.volume_name()).await?;
             if bindings.refers_to(&volume, &from) {
@@ -204,7 +168,7 @@ impl Recreator<'_> {
     }
 
     async fn try_reservation(&self, bindings: Bindings<'_>) -> Result<(), ClusterError> {
-        for (from, to) in self.renamed_claims() {
+        for (from, to) in self.planned.renamed_claims(self.set) {
             let old = self.claims().get(&from).await?;
             let volume = bindings.volumes().get(old.volume_name()).await?;
             let ownership = bindings.ownership().with_mode(self.mode);
