@@ -35,7 +35,12 @@ archive_on() { # HOST
   query "$1" -v command="TOKEN=not-a-secret-of-the-archive bash -c \"$send\"" <<<"ALTER SYSTEM SET archive_command = :'command'; SELECT pg_reload_conf()"
 }
 
-has_slot() { [ -n "$(query "$ROUTE" <<<"SELECT 1 FROM pg_replication_slots WHERE slot_name = 'barman'")" ]; }
+# `set -e` does not apply in a condition, and a failed query must not count as a lost slot.
+has_slot() {
+  local found
+  found=$(query "$ROUTE" <<<"SELECT 1 FROM pg_replication_slots WHERE slot_name = 'barman'") || exit
+  [ -n "$found" ]
+}
 
 # Without these rules, the contractor would get in, and the auditor would not.
 configure() { # ROUND
