@@ -102,10 +102,13 @@ fn check_template(
     )
 }
 
-/// With `OnDelete`, [`check_on_delete`] reports the pod.
+/// With `OnDelete`, the finding of [`check_on_delete`] is enough until a pod is missing.
 fn check_volumes(context: &SetContext<'_>) -> Option<Finding> {
     let set = context.workload;
-    if set.update == UpdateStrategy::OnDelete {
+    let has_all_pods = context
+        .desired_ordinals()
+        .all(|ordinal| ordinal.pod.is_some());
+    if set.update == UpdateStrategy::OnDelete && has_all_pods {
         return None;
     }
     let ordinal = context.desired_ordinals().find(|ordinal| {
@@ -122,7 +125,7 @@ fn check_volumes(context: &SetContext<'_>) -> Option<Finding> {
             &predicate,
         )
         .evidence("it lacks the volume of a claim template")
-        .why("the controller fails to add it, and then replaces no pod")
+        .why("the controller fails to add it, and then creates and replaces no later pod")
         .option("if `recreate` was interrupted, finish it", resume),
     )
 }
