@@ -324,14 +324,10 @@ impl Object for EndpointSlice {
             return;
         };
         let written = manual_address_list(&metadata);
-        // Only endpoints with a host name give a pod its DNS name; behind Deployments there are
-        // many without one.
-        let is_relevant = |endpoint: &Endpoint| endpoint.hostname.is_some() || written.is_some();
-        snapshot.endpoints.extend(
-            self.endpoints
-                .into_iter()
-                .filter(is_relevant)
-                .map(|endpoint| model::Endpoint {
+        snapshot
+            .endpoints
+            .extend(self.endpoints.into_iter().map(|endpoint| {
+                model::Endpoint {
                     namespace: metadata.namespace.as_str().into(),
                     service: service.clone(),
                     hostname: endpoint.hostname,
@@ -346,8 +342,8 @@ impl Object for EndpointSlice {
                         .and_then(|conditions| conditions.ready)
                         .unwrap_or(true),
                     written: written.clone(),
-                }),
-        );
+                }
+            }));
     }
 }
 
