@@ -255,6 +255,12 @@ pub(super) struct PendingProbe {
 }
 
 impl PendingProbe {
+    /// Adds the start of its client to the timeout of a query.
+    fn timeout(&self, of_query: Duration) -> Duration {
+        let engine = engines::by_name(self.probe.id);
+        of_query + Duration::from_secs(engine.map_or(0, |engine| engine.client_start_seconds))
+    }
+
     fn has_output(&self, output: &ProbeOutput) -> bool {
         output.pod_uid == self.pod.meta.uid && output.id == self.probe.id
     }
@@ -399,11 +405,11 @@ async fn probe_namespace(
     queries: Vec<PendingProbe>,
     shared_timeout: &SharedTimeout,
 ) -> Vec<ProbeOutput> {
-    let timeout = shared_timeout.timeout;
     let kept_bytes = Cell::new(0);
     stream::iter(queries)
         .map(async |query| {
             let PendingProbe { pod, probe } = &query;
+            let timeout = query.timeout(shared_timeout.timeout);
             let answer = if let Probing::Repeatedly(_) = request.probe {
                 shared_timeout
                     .wait(cluster.exec_repeatedly(pod, probe, timeout))
@@ -414,8 +420,10 @@ async fn probe_namespace(
                     .await
             };
             let answer = answer.unwrap_or_else(|why| Ok(Answer::Failed(why)));
-            // Slow configurations must not keep the remaining members from being queried.
-            if answer.as_ref().is_ok_and(has_required_part) {
+            // Slow clients and configurations must not keep the remaining members from being
+            // queried.
+            let has_succeeded = matches!(answer, Ok(Answer::Ended { exit_code: 0, .. }));
+            if has_succeeded || answer.as_ref().is_ok_and(has_required_part) {
                 shared_timeout.last_answer.set(Instant::now());
             }
             output(

@@ -73,6 +73,9 @@ pub struct Engine {
     /// Whether removal, migration and rejoin of a member were tested on a real cluster. Otherwise
     /// these operations need `--unverified`.
     pub is_verified: bool,
+    /// The time that its client may need to start. The probe with the name of the engine gets it in
+    /// addition to `--probe-timeout`.
+    pub client_start_seconds: u64,
     /// Whether the members of one cluster can run in several StatefulSets. Otherwise each
     /// StatefulSet is a database.
     pub spans_statefulsets: bool,
@@ -181,6 +184,7 @@ impl Engine {
         name: "generic",
         title: "generic",
         is_verified: false,
+        client_start_seconds: 0,
         spans_statefulsets: true,
         has_postgres_poolers: false,
         copies: Copies::USUAL,

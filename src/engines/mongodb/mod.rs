@@ -67,6 +67,8 @@ pub(super) const ENGINE: Engine = Engine {
     name: ID,
     title: "MongoDB",
     is_verified: true,
+    // mongosh starts Node.js, often under the CPU limit of its container.
+    client_start_seconds: 15,
     recognition: &FINGERPRINT,
     probes: |_, _, container| {
         single_probe(
