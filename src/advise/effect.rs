@@ -4,10 +4,10 @@
 use std::collections::BTreeMap;
 
 use crate::model::{
-    Call, Change, Claim, ClaimPolicy, ClaimReference, DATA_ACCEPTED_ANNOTATION, Endpoint,
-    FENCE_LABEL, HELPER_LABEL, Meta, Namespace, Node, NodeName, OUT_OF_SERVICE_TAINT, Pdb, Pod,
-    PodManagement, RETAINED_LABEL, REVISION_LABEL, Selector, Snapshot, Taint, Uid, UpdateStrategy,
-    Volume, VolumeName, Workload, WorkloadName, keeper_name,
+    Call, Change, Claim, ClaimPolicy, ClaimReference, DATA_ACCEPTED_ANNOTATION,
+    EARLY_ROUTE_ANNOTATION, Endpoint, FENCE_LABEL, HELPER_LABEL, Meta, Namespace, Node, NodeName,
+    OUT_OF_SERVICE_TAINT, Pdb, Pod, PodManagement, RETAINED_LABEL, REVISION_LABEL, Selector,
+    Snapshot, Taint, Uid, UpdateStrategy, Volume, VolumeName, Workload, WorkloadName, keeper_name,
 };
 
 /// Applies a call, if it is a change by kubectl. An object that the snapshot lacks is not changed.
@@ -94,6 +94,14 @@ pub(super) fn apply(call: &Call, snapshot: &mut Snapshot) -> Result<(), String> 
         Change::Scale { set, replicas } => scale(snapshot, set, *replicas)?,
         Change::RetainWhenScaled(name) => {
             change_set(snapshot, name, |set| set.when_scaled = ClaimPolicy::Retain);
+        }
+        Change::CloseEarlyRoute(name) => {
+            for service in &mut snapshot.services {
+                if service.meta.name == *name {
+                    service.publish_not_ready = false;
+                    service.meta.annotations.remove(EARLY_ROUTE_ANNOTATION);
+                }
+            }
         }
         Change::RetainWhenDeleted(name) => {
             change_set(snapshot, name, |set| set.when_deleted = ClaimPolicy::Retain);

@@ -115,8 +115,18 @@ impl<K: Resource + DeserializeOwned> Api<'_, K> {
         label: &str,
         value: &str,
     ) -> Result<Vec<Stored<K>>, ClusterError> {
+        self.list_selected("labelSelector", &format!("{label}={value}"))
+            .await
+    }
+
+    /// Lists the objects that match a `labelSelector` or a `fieldSelector`.
+    pub(crate) async fn list_selected(
+        &self,
+        parameter: &str,
+        selector: &str,
+    ) -> Result<Vec<Stored<K>>, ClusterError> {
         let query = form_urlencoded::Serializer::new(String::new())
-            .append_pair("labelSelector", &format!("{label}={value}"))
+            .append_pair(parameter, selector)
             .finish();
         self.list_at(&format!("{}?{query}", self.path)).await
     }

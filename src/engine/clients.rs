@@ -18,6 +18,8 @@ use crate::model::{Answer, ContainerName, Pod, Probe, ProbeOutput, Workload};
 
 const ID: &str = "clients";
 
+const PORTS: &str = include_str!("ports.sh");
+
 /// The answer of a probe that has not ended. `clients.sh` tries no login after that.
 pub(crate) const UNTESTED: &str = "untested";
 
@@ -192,11 +194,26 @@ pub(crate) fn attempts(answer: &str) -> impl Iterator<Item = &str> {
         .map(|line| line.trim_end_matches(|letter: char| letter.is_ascii_digit()))
 }
 
+/// The part of the probe that only lists the ports.
+pub(crate) fn port_probe(container: &ContainerName) -> Probe {
+    Probe {
+        id: ID,
+        container: container.clone(),
+        argv: probe_argv(PORTS, &[]),
+    }
+}
+
+/// Whether the answer to [`port_probe`] shows that other pods can connect to a port.
+pub(crate) fn listens_on(answer: &Answer, port: u16) -> bool {
+    let wanted = format!("listens {port}");
+    matches!(answer, Answer::Ended { stdout, .. } if stdout.lines().any(|line| line == wanted))
+}
+
 impl Engine {
     /// The probe for what a client finds. It repeats no login that `earlier` answers have.
     pub fn client_probe(&self, pod: &Pod, container: &ContainerName, earlier: &str) -> Probe {
         let script = format!(
-            "{}{}",
+            "{}{PORTS}{}",
             include_str!("clients.sh"),
             self.clients.probe.concat()
         );

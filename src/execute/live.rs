@@ -12,6 +12,7 @@ use tokio::time::Instant;
 
 use super::effects::binding::Bindings;
 use super::effects::debug::{Debugger, PodStart, Terminal};
+use super::effects::early_route::Router;
 use super::effects::fence::{self, Fence};
 use super::effects::helper::{self, HelperState};
 use super::effects::hold::Hold;
@@ -187,6 +188,15 @@ impl<'a> LiveCluster<'a> {
             } => Ok(routing::set_selector(cluster, namespace, service, key, from, to, mode).await?),
             Effect::ReplaceEndpoint { list, from, to, .. } => {
                 self.replace_endpoint(list, from, to).await
+            }
+            Effect::EarlyRoute { stage, route } => {
+                let plan = self.plan;
+                let router = Router {
+                    cluster,
+                    plan,
+                    route,
+                };
+                require_done(Box::pin(router.advance(*stage, (self.now)())).await?)
             }
             Effect::Label { pod, key, from, to } => {
                 self.label(pod, key, from.as_deref(), to.as_deref()).await

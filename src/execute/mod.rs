@@ -525,9 +525,11 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         self.current.borrow().is_in_pause()
     }
 
-    /// Whether a request to stop takes effect now: outside the pause, or if an undo ends it.
+    /// Whether a request to stop takes effect now: outside the pause, or if an undo ends it. An
+    /// early route is closed first.
     fn may_stop(&self) -> bool {
-        self.current.borrow().way_out() != Some(WayOut::Resume)
+        let run = self.current.borrow();
+        run.way_out() != Some(WayOut::Resume) && run.open_route().is_none()
     }
 
     fn stop_if_interrupted(&self, step: usize) -> Result<(), StopReason> {
@@ -713,6 +715,10 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
                     };
                     let delay = match self.downtime_interval(&wait) {
                         Some(interval) => interval.max(shortest),
+                        // A route must not stay open for long after its server has failed.
+                        None if matches!(step.effect, Effect::EarlyRoute { .. }) => {
+                            backoff.min(MAX_PAUSE / 2)
+                        }
                         None => backoff,
                     };
                     self.wait(&wait, delay).await?;

@@ -8,9 +8,9 @@ use itertools::Itertools;
 use serde::{Serialize, Serializer};
 
 use super::{
-    ClaimName, DATA_ACCEPTED_ANNOTATION, FENCE_LABEL, HELPER_LABEL, Namespace, NodeName,
-    OUT_OF_SERVICE_TAINT, PodName, RETAINED_LABEL, TemplateEdit, Uid, VolumeName, VolumeSource,
-    WorkloadName, WritePause, keeper_name,
+    ClaimName, DATA_ACCEPTED_ANNOTATION, EARLY_ROUTE_ANNOTATION, FENCE_LABEL, HELPER_LABEL,
+    Namespace, NodeName, OUT_OF_SERVICE_TAINT, PodName, RETAINED_LABEL, TemplateEdit, Uid,
+    VolumeName, VolumeSource, WorkloadName, WritePause, keeper_name,
 };
 use crate::phrase::{CommandLine, Flags, Text, command, few, kubectl, quantity, text};
 
@@ -177,6 +177,8 @@ pub enum Change {
         uid: Uid,
     },
     DeleteAttachment(String),
+    /// Removes what a run has set on the Service of this name for an early route.
+    CloseEarlyRoute(String),
     Uncordon(NodeName),
     /// Evicts all pods of a node, and detaches its volumes.
     MarkOutOfService(NodeName),
@@ -589,6 +591,13 @@ impl Change {
             }
             Self::RetainWhenScaled(set) => patch("statefulset", set, &retain("whenScaled")),
             Self::RetainWhenDeleted(set) => patch("statefulset", set, &retain("whenDeleted")),
+            Self::CloseEarlyRoute(service) => {
+                let json = serde_json::json!({
+                    "metadata": {"annotations": {EARLY_ROUTE_ANNOTATION: null}},
+                    "spec": {"publishNotReadyAddresses": null},
+                });
+                patch("service", service, &json.to_string())
+            }
             Self::KeepFileModes(set) => {
                 let spec = serde_json::json!({
                     "securityContext": {"fsGroupChangePolicy": "OnRootMismatch"},
@@ -672,6 +681,7 @@ impl Change {
             Self::Scale { set, replicas } => format!("scale {set} to {replicas}"),
             Self::RetainWhenScaled(_) => "set whenScaled to Retain".to_owned(),
             Self::RetainWhenDeleted(_) => "set whenDeleted to Retain".to_owned(),
+            Self::CloseEarlyRoute(service) => format!("restore service/{service}"),
             Self::KeepFileModes(_) => "set fsGroupChangePolicy to OnRootMismatch".to_owned(),
             Self::SetFsGroup { group, .. } => format!("set fsGroup to {group}"),
             Self::EditTemplate(set, _) => format!("change the pod template of {set}"),

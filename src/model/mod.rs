@@ -76,8 +76,8 @@ pub use pod::{
 pub(crate) use quantity::{is_same_quantity, parse_quantity};
 pub use recipient::{Recipient, RecipientKind, RecipientTable};
 pub use related_objects::{
-    AddressList, AddressListKind, Autoscaler, Endpoint, Event, Pdb, Service, ServicePort,
-    WRITES_ANNOTATION,
+    AddressList, AddressListKind, Autoscaler, EARLY_ROUTE_ANNOTATION, Endpoint, Event, Pdb,
+    Service, ServicePort, WRITES_ANNOTATION,
 };
 pub use revision::{EarlierImage, Revision, is_other_program};
 pub use rules::{Allow, Rule};

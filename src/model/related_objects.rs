@@ -56,6 +56,9 @@ pub struct Autoscaler {
 /// a reverted selector is found. With `false`, a user declares that no writer uses the Service.
 pub const WRITES_ANNOTATION: &str = "kubectl-stateful.io/selects-primary";
 
+/// The annotation of a Service on which a run has set `publishNotReadyAddresses`, with the member.
+pub const EARLY_ROUTE_ANNOTATION: &str = "kubectl-stateful.io/publishes";
+
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Service {
     /// Identity and labels.
@@ -102,6 +105,14 @@ impl Service {
                 .selector
                 .iter()
                 .all(|(key, value)| labels.get(key) == Some(value))
+    }
+
+    /// The member that a run has made it publish before that is ready.
+    pub fn early_member(&self) -> Option<&str> {
+        self.meta
+            .annotations
+            .get(EARLY_ROUTE_ANNOTATION)
+            .map(String::as_str)
     }
 
     /// Whether it is headless: pods get DNS names, the Service has no IP address.

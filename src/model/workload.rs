@@ -445,6 +445,8 @@ pub struct ContainerSpec {
     pub liveness_delay_seconds: Option<i32>,
     /// The `failureThreshold` of its startup probe, if it has that probe.
     pub startup_failure_threshold: Option<i32>,
+    /// The longer `initialDelaySeconds` of its startup and its readiness probe.
+    pub readiness_delay_seconds: u32,
     /// Whether it has a readiness probe. Without one, "ready" only means "started".
     pub readiness_probe: bool,
     /// Whether that probe asks for the role, so that a Service of all members leads to the primary.

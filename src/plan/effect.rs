@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Adoption, Check, DebugStage, DebugTarget, ObjectRef, Operation, Permission, Relocation,
-    ResizeEffect, Stage, Touch, WholeVolume, WorkloadRef,
+    Adoption, Check, DebugStage, DebugTarget, EarlyRoute, ObjectRef, Operation, Permission,
+    Relocation, ResizeEffect, RouteStage, Stage, Touch, WholeVolume, WorkloadRef,
 };
 use crate::model::{AddressList, AddressListKind, ContainerName, NodeName, Pod, PodName};
 
@@ -94,6 +94,11 @@ pub enum Effect {
         from: EndpointTarget,
         /// The new pod.
         to: EndpointTarget,
+    },
+    /// One stage of sending clients to a primary whose pod is not ready yet.
+    EarlyRoute {
+        stage: RouteStage,
+        route: Box<EarlyRoute>,
     },
     /// Changes a label of a pod, if it still has the old value.
     Label {
@@ -378,6 +383,7 @@ impl std::fmt::Display for Effect {
                     set.name
                 )
             }
+            Self::EarlyRoute { stage, route } => f.write_str(&route.describe(*stage)),
             Self::Adopt(adoption) => adoption.fmt(f),
             Self::Resize(effect) => effect.fmt(f),
             Self::SnapshotClaims { claims } => {
@@ -521,8 +527,12 @@ impl Effect {
             || matches!(self, Self::Debug { .. })
     }
 
-    /// Whether it ends the hold or the reservation of a node that an earlier effect has begun.
+    /// Whether it ends the hold, the reservation of a node or the early route that an earlier
+    /// effect has begun.
     pub(super) fn ends(&self, earlier: &Self) -> bool {
+        if let Self::EarlyRoute { stage, .. } = self {
+            return *stage == RouteStage::Close && matches!(earlier, Self::EarlyRoute { .. });
+        }
         let starts = matches!(
             self,
             Self::Release { .. }
@@ -590,6 +600,7 @@ impl Effect {
             }
             Self::Relocate { relocation, .. } => vec![relocation.member.as_str()],
             Self::Debug { target, .. } => vec![target.member.as_str()],
+            Self::EarlyRoute { route, .. } => vec![route.member.as_str()],
             Self::Adopt(adoption) => vec![adoption.member.as_str()],
             Self::Rebind(rebinding) => vec![rebinding.member.as_str()],
             Self::Resize(ResizeEffect::Pod { member, .. }) => vec![member.as_str()],
@@ -698,6 +709,11 @@ impl Effect {
             Self::Evict { .. } => vec![Permission::new("create", "", "pods/eviction")],
             Self::Relocate { .. } => Stage::permissions(),
             Self::Debug { stage, .. } => stage.permissions(),
+            // Without the permission to patch Services, clients wait until the pod is ready.
+            Self::EarlyRoute { .. } => vec![
+                Permission::new("get", "", "pods"),
+                Permission::new("list", "", "services"),
+            ],
             Self::Adopt(adoption) => adoption.permissions(),
             Self::Resize(effect) => effect.permissions(),
             Self::SnapshotClaims { .. } => vec![

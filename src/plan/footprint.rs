@@ -37,7 +37,7 @@ pub enum Touch<'p> {
     Image(&'p str),
     /// A helper pod that runs as root, although the member may not.
     Root,
-    /// The selector of a Service.
+    /// The selector of a Service, or whether that includes pods which are not ready.
     Selector(&'p str),
     /// An address of a Service without selector.
     Endpoint {
@@ -258,6 +258,11 @@ impl Effect {
             Self::Poolers { commands, .. } => commands.iter().map(of_process).collect(),
             Self::RunHelperPod(helper) => of_helper(helper),
             Self::SetServiceSelector { service, .. } => vec![Touch::Selector(&service.name)],
+            Self::EarlyRoute { route, .. } => route
+                .services
+                .iter()
+                .map(|service| Touch::Selector(&service.name))
+                .collect(),
             Self::ReplaceEndpoint { list, from, to, .. } => {
                 vec![Touch::Endpoint { list, from, to }]
             }

@@ -13,6 +13,7 @@
 mod adoption;
 mod check;
 mod debug;
+mod early_route;
 mod effect;
 mod event;
 mod footprint;
@@ -48,6 +49,7 @@ pub use check::{
     SetHas, VolumeIs,
 };
 pub use debug::{DebugStage, DebugTarget};
+pub use early_route::{EarlyRoute, RouteStage};
 pub use effect::{
     AppliedWhen, BoundVolume, Effect, EndpointTarget, HELPER_INPUT, HelperPod, HelperVolumes,
     Process, Rebinding, ReboundClaim,

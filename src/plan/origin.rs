@@ -352,6 +352,7 @@ fn reword_effect(effect: &mut Effect) {
         | Effect::SetServiceSelector { .. }
         | Effect::ReplaceEndpoint { .. }
         | Effect::Label { .. }
+        | Effect::EarlyRoute { .. }
         | Effect::Annotate { .. }
         | Effect::HoldRollout { .. }
         | Effect::SetTemplate { .. }

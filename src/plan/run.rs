@@ -4,8 +4,8 @@ use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Effect, FORMAT, Goal, OnFailure, OnInterruption, Plan, ResizeEffect, RunId, Stage, Step, Undo,
-    UndoRules,
+    Effect, FORMAT, Goal, OnFailure, OnInterruption, Plan, ResizeEffect, RunId, Sequence, Stage,
+    Step, Undo, UndoRules,
 };
 use crate::model::{PodName, Rule};
 use crate::phrase::{Quote, Text};
@@ -365,7 +365,7 @@ impl Run {
             .phases
             .iter()
             .any(|phase| phase.on_failure == OnFailure::Close);
-        if !only_goes_forward {
+        if !only_goes_forward || self.open_route().is_some() {
             return false;
         }
         if self.status() == RunStatus::Finished {
@@ -391,6 +391,16 @@ impl Run {
         };
         let mut started = steps().filter(|(index, _)| self.progress(*index) != Progress::Waiting);
         started.all(|(_, step)| leaves_nothing(step))
+    }
+
+    /// Whether the question of `resume` also covers the later runs of its sequence: their outline
+    /// was confirmed on this machine.
+    pub fn resumes_whole_sequence(&self) -> bool {
+        let is_restart = matches!(&self.plan.part_of, Some(Sequence::Rolling(rolling))
+            if rolling.storage.is_none());
+        let has_outline =
+            !self.plan.is_recreation() && !matches!(self.plan.goal, Goal::Undo { .. });
+        is_restart && has_outline && self.is_unfinished() && !self.is_foreign()
     }
 
     /// The rule that applies if the run stops now.

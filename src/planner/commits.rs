@@ -5,7 +5,7 @@ use crate::model::{Code, PodName, Role, SyncState, Verdict};
 use crate::plan::{Check, MemberIs, Outage};
 
 /// How many replicas the writes of a member need while it is the primary.
-fn required_replicas(situation: &Situation<'_>, member: &PodName) -> usize {
+pub(super) fn required_replicas(situation: &Situation<'_>, member: &PodName) -> usize {
     if let Some(rule) = &situation.topology.sync
         && situation.is_primary(member)
     {

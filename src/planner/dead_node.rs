@@ -8,7 +8,7 @@ use crate::model::{Change, Command, Node, NodeName, Pod, Resource, Snapshot, Ver
 use crate::phrase::{Text, text};
 use crate::plan::{
     Check, Effect, Goal, HelperIs, MemberIs, ObjectRef, Plan, PodIs, Relocation, RolesHave,
-    RouteIs, Run, SetHas, Stage,
+    RouteIs, RouteStage, Run, SetHas, Stage,
 };
 
 /// The work of a kubelet for which a step waits.
@@ -31,6 +31,13 @@ impl Awaited {
         } = effect
         {
             return vec![Self::Running(member.to_string())];
+        }
+        if let Effect::EarlyRoute {
+            stage: RouteStage::Await,
+            route,
+        } = effect
+        {
+            return vec![Self::Running(route.member.to_string())];
         }
         if let Effect::Hold { member } = effect {
             return vec![Self::Stopped(member.to_string())];

@@ -30,6 +30,7 @@ mod crash_loop;
 mod dead_node;
 pub mod debug;
 pub mod drain;
+mod early_route;
 mod gitops;
 mod helper;
 mod hold;

@@ -33,7 +33,7 @@ const RESTART_SECONDS: u64 = 90;
 
 const TIMEOUT: Timeout = Timeout::seconds(60);
 
-fn find<'a>(situation: &Situation<'a>) -> Vec<Pooler<'a>> {
+pub(super) fn find<'a>(situation: &Situation<'a>) -> Vec<Pooler<'a>> {
     poolers(
         situation.snapshot,
         &situation.statefulsets().collect::<Vec<_>>(),

@@ -96,6 +96,10 @@ fn validate_effect(plan: &Plan, effect: &Effect) -> Result<(), String> {
         }
         _ if plan.is_recreation() => false,
         Effect::SetServiceSelector { key, .. } => key == POD_NAME_LABEL,
+        Effect::EarlyRoute { route, .. } => {
+            is_name(route.container.as_str())
+                && route.services.iter().all(|service| is_name(&service.name))
+        }
         Effect::ReplaceEndpoint { list, .. } => is_name(&list.name),
         Effect::Label { key, from, to, .. } => from
             .iter()

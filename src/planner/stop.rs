@@ -137,9 +137,10 @@ fn has_one_replica(situation: &Situation<'_>, stopped: &PodName) -> bool {
 
 /// What clients notice while a member is down, if no other one can serve them.
 pub fn outage_note(situation: &Situation<'_>, member: &PodName) -> Option<String> {
+    let estimate = super::early_route::estimate(situation, member);
     if situation.is_alone() {
         return Some(format!(
-            "{member} is the only member: the database is DOWN until its new pod is ready"
+            "{member} is the only member: the database is DOWN until its new pod is ready{estimate}"
         ));
     }
     if situation.topology.has_independent_servers() {
@@ -153,7 +154,8 @@ pub fn outage_note(situation: &Situation<'_>, member: &PodName) -> Option<String
     }
     let why = why_primary_stays(situation, member, &Overrides::default())?;
     Some(format!(
-        "{member} stays the primary, and writes pause until its new pod is ready: {why}"
+        "writes pause until the new pod of {member} is ready{estimate}; {member} stays the \
+         primary: {why}"
     ))
 }
 

@@ -139,11 +139,13 @@ struct Resources {
 }
 
 #[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
-#[serde(default)]
+#[serde(default, rename_all = "camelCase")]
 struct Probe {
     #[prost(message, optional, tag = "1")]
     #[serde(flatten)]
     handler: Option<ProbeHandler>,
+    #[prost(int32, tag = "2")]
+    initial_delay_seconds: i32,
 }
 
 #[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
@@ -448,7 +450,18 @@ impl From<Container> for model::ContainerSpec {
             .as_ref()
             .and_then(|probe| probe.handler.as_ref()?.exec.as_ref());
         let probe = probe.map(|exec| exec.command.join(" ")).unwrap_or_default();
+        let startup_delay = raw
+            .startup_probe
+            .as_ref()
+            .map(|probe| probe.initial_delay_seconds);
+        let readiness_delay = raw
+            .readiness_probe
+            .as_ref()
+            .map(|probe| probe.initial_delay_seconds);
         Self {
+            readiness_delay_seconds: startup_delay
+                .max(readiness_delay)
+                .map_or(0, i32::unsigned_abs),
             is_ready_only_as_primary: probe.contains("role:master") && !probe.contains("slave"),
             data_directory: variable.or_else(option).map(str::to_owned),
             has_outside_settings: !raw.env_from.is_empty()

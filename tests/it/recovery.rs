@@ -422,7 +422,7 @@ async fn sweep(
 }
 
 /// The effects that need no scenario.
-const NOT_SIMULATED: [&str; 8] = [
+const NOT_SIMULATED: [&str; 9] = [
     // The simulation has no revisions and no CSI drivers: `tests/scenes` has these.
     "HoldRollout",
     "SetTemplate",
@@ -436,6 +436,8 @@ const NOT_SIMULATED: [&str; 8] = [
     "Rebind",
     // `tests/live/pooler.rs` kills a pause.
     "Poolers",
+    // `tests/scenes/early_route.rs` kills runs whose route is open.
+    "EarlyRoute",
 ];
 
 #[tokio::test(start_paused = true)]

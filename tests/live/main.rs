@@ -21,6 +21,7 @@ mod debug;
 mod drain;
 mod draining;
 mod early_configuration;
+mod early_route;
 mod etcd;
 mod exchange;
 mod failover;

@@ -232,6 +232,8 @@ pub(crate) struct Cluster {
     /// Whether nodes and addresses are assigned in the order in which pods are created. Otherwise
     /// they depend on the ordinal.
     pub(crate) spreads_pods: bool,
+    /// The name of a pod that the scheduler starts without a result of its readiness probe.
+    pub(crate) unprobed_pod: Option<&'static str>,
     /// Whether the EndpointSlice controller runs.
     pub(crate) updates_endpoints: bool,
     pub(crate) kubernetes: Kubernetes,
@@ -273,6 +275,7 @@ impl Cluster {
             max_pvcs: usize::MAX,
             has_scheduler: false,
             spreads_pods: false,
+            unprobed_pod: None,
             updates_endpoints: true,
             kubernetes: Kubernetes::V1_34,
             distort_patch: |_| (),

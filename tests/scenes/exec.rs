@@ -59,6 +59,13 @@ impl Call {
             .is_some_and(|script| script.contains("test_login_once"))
     }
 
+    /// Whether it lists the ports on which the pod listens.
+    pub(crate) fn lists_ports(&self) -> bool {
+        self.argv
+            .get(2)
+            .is_some_and(|script| script.contains("socket_kind"))
+    }
+
     /// Whether it prints the log file of a server.
     pub(crate) fn reads_log_file(&self) -> bool {
         self.argv

@@ -88,6 +88,7 @@ mod debug_log;
 mod deletion;
 mod directories;
 mod drain;
+mod early_route;
 mod elasticsearch;
 mod etcd;
 mod exchange_sweep;

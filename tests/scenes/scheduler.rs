@@ -163,13 +163,20 @@ impl Cluster {
                 "state": {"running": {"startedAt": START}},
             })
         };
-        let status = json!({
+        let mut status = json!({
             "phase": "Running",
             "podIP": "10.0.0.9",
             "containerStatuses":
                 elements(&pod["spec"]["containers"]).map(running).collect::<Vec<_>>(),
             "conditions": [{"type": "Ready", "status": "True", "lastTransitionTime": START}],
         });
+        if self.unprobed_pod == Some(name_of(pod)) {
+            status["conditions"][0]["status"] = json!("False");
+            let server = &mut status["containerStatuses"][0];
+            server["ready"] = json!(false);
+            // So that the probe is never overdue, however slow a test is.
+            server["state"]["running"]["startedAt"] = json!("2999-01-01T00:00:00Z");
+        }
         self.change(&format!("pods/{}", name_of(pod)), json!({"status": status}));
     }
 

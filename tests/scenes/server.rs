@@ -331,6 +331,8 @@ impl ServerState {
         }
         if call.tests_clients() {
             self.cluster.earlier_logins.push(call.args()[1].to_owned());
+        }
+        if call.lists_ports() {
             return prints(self.cluster.clients);
         }
         if call.tests_preconditions() {

@@ -40,7 +40,10 @@ pub(crate) fn writes(
     for ordinal in database.ordinals() {
         let has_clients = primary.is_none_or(|primary| *primary == ordinal.name);
         let Some(pod) = ordinal.pod else { continue };
-        if !has_clients || !ordinal.is_ready() {
+        let mut services = index.services_in(pod.meta.namespace.as_str()).iter();
+        let is_published = services.any(|service| service.early_member() == Some(&pod.meta.name));
+        let is_reached = ordinal.is_ready() || is_published;
+        if !has_clients || !is_reached {
             continue;
         }
         let was_queried = index.outputs(pod).any(|output| output.obstacle.is_none());

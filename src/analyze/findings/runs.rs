@@ -250,6 +250,25 @@ pub(crate) fn find(
         find_copies(context, findings);
         saved::find(context, findings);
         find_stale_volumes(context, findings);
+        find_early_routes(context, findings);
+    }
+}
+
+fn find_early_routes(context: &SetContext<'_>, findings: &mut Vec<Finding>) {
+    let set = context.workload;
+    for service in context.index.services_in(set.meta.namespace.as_str()) {
+        if let Some(member) = service.early_member()
+            && set.has_member(member)
+        {
+            let predicate = "has publishNotReadyAddresses from an abandoned run";
+            let subject = Subject::Service(service.meta.name.clone());
+            let restore = Change::CloseEarlyRoute(service.meta.name.clone());
+            findings.push(
+                Finding::new(Severity::Warning, Code::RunLeftover, subject, predicate)
+                    .why("clients reach its pod even while that is not ready")
+                    .next(context.change(restore)),
+            );
+        }
     }
 }
 

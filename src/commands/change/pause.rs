@@ -46,6 +46,17 @@ impl Change<'_> {
     /// Reports what follows the first signal.
     pub(super) fn announce_stop(&self, run: &Run) {
         let ui = &self.context.ui;
+        if run.way_out().is_none()
+            && let Some(route) = run.open_route()
+        {
+            ui.warn(&format!(
+                "stopping as soon as {} is ready (Ctrl-C again to stop immediately, which leaves \
+                 publishNotReadyAddresses on {})",
+                route.member,
+                route.service_names()
+            ));
+            return;
+        }
         let first = match run.way_out() {
             None => {
                 ui.status(

@@ -18,7 +18,8 @@ use crate::journal::{JournalError, Journals};
 use crate::model::{HELPER_LABEL, HOLD_FINALIZER, Objection, Pod, Snapshot};
 use crate::phrase::{self, CommandLine, Text, ToText, kubectl, text};
 use crate::plan::{
-    Effect, Event, Goal, JournalEvent, Plan, Progress as StepProgress, Run, Stage, WorkloadRef,
+    Effect, Event, Goal, JournalEvent, Plan, Progress as StepProgress, RouteStage, Run, Stage,
+    WorkloadRef,
 };
 use crate::planner::Refusal;
 use crate::ui::{Progress, Written};
@@ -190,7 +191,7 @@ impl Change<'_> {
                 plan.workload.name,
                 plan.workload.namespace,
                 plan.goal,
-                outage_clause(plan, pause)
+                outage_clause(run, pause)
             )
         };
         if let Goal::Debug { pod } = &plan.goal {
@@ -383,7 +384,8 @@ pub(super) fn describe_stop(stop: &StopReason, run: &Run) -> (FailureKind, Text)
 
 /// The outage of a run for its result: "; writes paused for at most 0.4 s". Empty if none was
 /// measured.
-fn outage_clause(plan: &Plan, pause: Option<Duration>) -> String {
+fn outage_clause(run: &Run, pause: Option<Duration>) -> String {
+    let plan = &run.plan;
     let Some(pause) = pause else {
         return String::new();
     };
@@ -392,7 +394,15 @@ fn outage_clause(plan: &Plan, pause: Option<Duration>) -> String {
     } else {
         "writes paused".to_owned()
     };
-    format!("; {outage} for {}", phrase::at_most(pause))
+    let clause = format!("; {outage} for {}", phrase::at_most(pause));
+    if let Some((open, route)) = plan.route_stage(RouteStage::Open)
+        && route.has_late_clients
+        && let Some(shorter) = pause_until(run, open)
+    {
+        let services = route.service_names();
+        return format!("{clause} ({} through {services})", phrase::at_most(shorter));
+    }
+    clause
 }
 
 /// An upper bound of the write pause: the time from its first journal entry to its last.
@@ -402,7 +412,18 @@ fn write_pause_duration(run: &Run) -> Option<Duration> {
         return None;
     }
 
-    let (first, last) = run.plan.outage()?.into_inner();
+    if let Some((close, route)) = run.plan.route_stage(RouteStage::Close)
+        && route.has_late_clients
+    {
+        // The next step waits until the pod is ready, and the other Services have it.
+        return pause_until(run, close + 1);
+    }
+    pause_until(run, *run.plan.outage()?.end())
+}
+
+/// The time from the start of the outage until a step was done.
+fn pause_until(run: &Run, last: usize) -> Option<Duration> {
+    let first = *run.plan.outage()?.start();
     let at = |event: &JournalEvent| {
         run.entries
             .iter()

@@ -18,6 +18,7 @@ macro_rules! complete {
 pub(crate) mod adoption;
 pub(super) mod binding;
 pub(crate) mod debug;
+pub(super) mod early_route;
 pub(super) mod fence;
 pub(crate) mod helper;
 pub(super) mod hold;

@@ -16,6 +16,7 @@ use crate::cluster::{Api, Cause, Cluster, ClusterError, NamedBy, Ownership, Pv};
 use crate::engines;
 use crate::execute::effects::binding::temporary_reservation;
 use crate::execute::effects::debug::Debugger;
+use crate::execute::effects::early_route::Router;
 use crate::execute::effects::migrate::Migration;
 use crate::execute::effects::{
     adoption, fence, helper, labels, nodes, ownership, replacement, resize, rollout, routing,
@@ -453,6 +454,15 @@ impl Sender<'_> {
                 from,
                 to,
             } => routing::set_selector(cluster, namespace, service, key, from, to, DryRun).await,
+            Request::Publish(route) => {
+                let plan = self.plan;
+                let router = Router {
+                    cluster,
+                    plan,
+                    route,
+                };
+                router.try_open().await
+            }
             Request::Endpoint { list, from, to } => {
                 routing::replace_endpoint(cluster, namespace, list, &[*from], to, DryRun).await
             }

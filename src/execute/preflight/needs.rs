@@ -16,9 +16,10 @@ use crate::model::{
 };
 use crate::phrase::quantity;
 use crate::plan::{
-    Adoption, AdoptionStage, BoundVolume, DebugStage, DebugTarget, Effect, EndpointTarget, Goal,
-    HelperPod, NewVolume, ObjectRef, Plan, RESTORED_PREFIX, Rebinding, RecreateStage, Recreation,
-    RelocatedClaim, Relocation, ResizeEffect, Stage, WorkloadRef, restored_claim,
+    Adoption, AdoptionStage, BoundVolume, DebugStage, DebugTarget, EarlyRoute, Effect,
+    EndpointTarget, Goal, HelperPod, NewVolume, ObjectRef, Plan, RESTORED_PREFIX, Rebinding,
+    RecreateStage, Recreation, RelocatedClaim, Relocation, ResizeEffect, RouteStage, Stage,
+    WorkloadRef, restored_claim,
 };
 
 /// The most members of one step that are checked. A stored run may have any number.
@@ -129,6 +130,7 @@ pub(super) enum Request<'a> {
         to: &'a str,
     },
     Resize(&'a ResizeEffect),
+    Publish(&'a EarlyRoute),
     Snapshot {
         claim: &'a Pvc,
         class: &'a str,
@@ -278,6 +280,13 @@ impl<'a> Needs<'a> {
             }
             Effect::ReplaceEndpoint { list, from, to, .. } => {
                 self.request(Request::Endpoint { list, from, to });
+            }
+            Effect::EarlyRoute { stage, route } => {
+                // Without it, clients only wait longer.
+                if *stage == RouteStage::Open {
+                    self.weight = Weight::Advisory;
+                    self.request(Request::Publish(route));
+                }
             }
             Effect::Label { pod, key, to, .. } => {
                 if let Some(pod) = self.objects.pod(&pod.name) {

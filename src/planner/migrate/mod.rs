@@ -228,6 +228,9 @@ pub fn migrate(
         plan.caveats.extend(fill.caveat);
     } else {
         plan = super::configuration::around_restart(situation, pod_name, true, plan);
+        if situation.is_primary(pod_name) {
+            plan = super::early_route::around_start(situation, pod_name, plan);
+        }
     }
     Ok(plan)
 }

@@ -18,7 +18,7 @@ use crate::plan::{
     AppliedWhen, Check, Effect, Goal, MemberIs, ObjectRef, Outage, Phase, Plan, PodIs, SafeTo,
     SetHas, Step, Undo, UndoRules, VolumeIs, When,
 };
-use crate::planner::{START_TIMEOUT, Situation, commits, hold, pooler};
+use crate::planner::{START_TIMEOUT, Situation, commits, early_route, hold, pooler};
 
 /// See [`Method::Exchange`](super::Method::Exchange).
 pub struct Exchange<'a> {
@@ -106,6 +106,7 @@ impl<'a> Exchange<'a> {
         let mut plan = parts.begin_plan(planning, goal)?;
         plan.interim_notes.insert(0, volumes.note());
         plan.notes.extend(volumes.lasting_notes(situation));
+        plan.summary.clients += &early_route::estimate(situation, from);
 
         // Prepare the data of both members for its next role, while the primary accepts writes.
         // Until the promotion, a run that stops is undone.

@@ -12,7 +12,9 @@ use crate::plan::{
 };
 use crate::planner::consumers::{self, NextLog};
 use crate::planner::promote::member_server;
-use crate::planner::{START_SECONDS, Situation, checks, configuration, hold, pooler, reconnect};
+use crate::planner::{
+    START_SECONDS, Situation, checks, configuration, early_route, hold, pooler, reconnect,
+};
 
 /// The timeout for a member to become safe to restart.
 const SAFE_TIMEOUT: Timeout = Timeout::seconds(300);
@@ -220,7 +222,10 @@ pub(in crate::planner) fn replace(
         on_failure: OnFailure::Close,
         ..Phase::of(steps)
     }]);
-    let plan = configuration::around_restart(situation, member, is_awaited, plan);
+    let mut plan = configuration::around_restart(situation, member, is_awaited, plan);
+    if (as_primary || situation.is_alone()) && situation.is_primary(member) {
+        plan = early_route::around_start(situation, member, plan);
+    }
     Some(if as_primary {
         pooler::around_restart(situation, member, plan)
     } else {

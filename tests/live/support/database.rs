@@ -20,7 +20,7 @@ use crate::failover::{freeze, thaw};
 pub(crate) struct Engine {
     /// The name of the manifest and of the container.
     name: &'static str,
-    set: &'static str,
+    pub(crate) set: &'static str,
     image: &'static str,
     /// The name of the server process.
     server: &'static str,
@@ -414,8 +414,17 @@ impl Database {
 
     /// The node of the first member. Its failure may lose the last write.
     pub(crate) fn node_to_fail(&self) -> Node {
+        self.failing_node_of(&self.pod(0))
+    }
+
+    /// The same for any primary.
+    pub(crate) fn failing_node_of(&self, primary: &str) -> Node {
         self.failovers.set(self.failovers.get() + 1);
-        self.node_of(0)
+        Node::new(
+            &self
+                .namespace
+                .field(&format!("pod/{primary}"), "{.spec.nodeName}"),
+        )
     }
 
     pub(crate) fn node_of(&self, ordinal: u32) -> Node {
