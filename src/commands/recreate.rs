@@ -200,6 +200,7 @@ impl Job<'_> {
             let interrupt = &Interrupt::default();
             let restart = super::restart::resume(
                 change,
+                None,
                 &plan,
                 rolling,
                 &self.args.allow.allow,

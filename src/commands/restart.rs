@@ -25,7 +25,7 @@ use crate::model::{
     WorkloadName,
 };
 use crate::phrase;
-use crate::plan::{Plan, RestartKind, Revert, RollingRestart, StorageChange, WorkloadRef};
+use crate::plan::{Consent, Plan, RestartKind, Revert, RollingRestart, StorageChange, WorkloadRef};
 use crate::planner::{self, Restart, Situation, select_pods};
 
 /// How many lines of the log of a broken pod are shown, and how many changes of a template.
@@ -275,6 +275,7 @@ impl RollingArgs {
             input,
             criteria,
             restart,
+            consent: None,
         };
         Box::pin(rolling.run(
             snapshot.clone(),
@@ -292,6 +293,7 @@ impl RollingArgs {
 /// If it is refused, stops or fails.
 pub(super) async fn resume(
     change: &Change<'_>,
+    consent: Option<Consent>,
     plan: &Plan,
     rolling: &RollingRestart,
     further_overrides: &[Allow],
@@ -343,6 +345,7 @@ pub(super) async fn resume(
         input,
         criteria,
         restart,
+        consent,
     };
     Box::pin(rolling.run(snapshot, Vec::new(), journals, interrupt)).await
 }

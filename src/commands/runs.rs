@@ -19,7 +19,8 @@ use crate::failure::{Failure, FailureKind};
 use crate::journal::{self, JournalLocation, Journals, StoredRun, StoredRuns};
 use crate::phrase::{self, kubectl, text};
 use crate::plan::{
-    Drain, Goal, Origin, Plan, Run, RunStatus, Sequence, Stage, Timeout, VolumeChoice, WorkloadRef,
+    Consent, Drain, Goal, Origin, Plan, Run, RunStatus, Sequence, Stage, Timeout, VolumeChoice,
+    WorkloadRef,
 };
 use crate::ui::{Ui, Written};
 use crate::view::plan::{self, Detail};
@@ -244,7 +245,7 @@ async fn resume_selected(
         resume
     );
     let result = Box::pin(continue_sequence(
-        change, &run.plan, sequence, allow, journals, interrupt,
+        change, &run, sequence, allow, journals, interrupt,
     ))
     .await;
     // A refusal with objections gets no hint, because each objection has its own fix.
@@ -282,12 +283,13 @@ fn paused_sequence(found: &StoredRuns) -> Option<&Run> {
 /// Starts the command again that a run is a part of, for what remains after that run.
 async fn continue_sequence(
     change: &Change<'_>,
-    plan: &Plan,
+    run: &Run,
     sequence: &Sequence,
     allow: &super::AllowArgs,
     journals: &mut Journals<'_>,
     interrupt: &Interrupt,
 ) -> Result<(), Failure> {
+    let plan = &run.plan;
     let workload =
         async || find_workload(&plan.workload.name, change.context, change.cluster).await;
     let migrations = |options| Migrations::resumed(change, plan, options, allow.overrides());
@@ -295,6 +297,7 @@ async fn continue_sequence(
         Sequence::Rolling(rolling) => {
             Box::pin(super::restart::resume(
                 change,
+                run.resumes_whole_sequence().then_some(Consent::Earlier),
                 plan,
                 rolling,
                 &allow.allow,

@@ -108,9 +108,17 @@ impl Ui {
 
 fn read_line(prompt: String, terminal: &Term) -> dialoguer::Result<String> {
     let line = Input::<String>::new()
-        .with_prompt(prompt)
+        .with_prompt(&prompt)
         .allow_empty(true)
+        .report(false)
         .interact_text_on(terminal)?;
+
+    // dialoguer has erased only the last row of an answer that wraps.
+    let answered = prompt + ": " + &line;
+    let (_, columns) = terminal.size();
+    let wrapped_rows = (console::measure_text_width(&answered) - 1) / usize::from(columns).max(1);
+    terminal.clear_last_lines(wrapped_rows)?;
+    terminal.write_line(&answered)?;
     Ok(line.trim().to_owned())
 }
 

@@ -1,5 +1,6 @@
 //! Questions on a terminal: only a yes is a yes.
 
+use crate::exchange_sweep::one_local_volume;
 use crate::postgres::postgres;
 use crate::running::Running;
 use crate::scene::Scene;
@@ -78,4 +79,32 @@ fn a_menu_ignores_earlier_input_and_escape_chooses_nothing() {
         output.contains("not confirmed") && !output.contains("plan for"),
         "{output:?}"
     );
+}
+
+#[test]
+fn an_answer_that_wraps_does_not_repeat_the_question() {
+    let scene = Scene::new("q", "busybox:1.37", 3);
+    let running = scene.start_on_terminal(&SCALE_DOWN);
+    running.wait_for_text("[y/N]");
+    running.send_keys(&format!("{}\r", "no".repeat(50)));
+    let output = running.wait().expect_exit(4);
+
+    let mut terminal = vt100::Parser::new(100, 80, 0);
+    terminal.process(output.stdout.as_bytes());
+    let screen = terminal.screen().contents();
+    assert_eq!(screen.matches("[y/N]").count(), 1, "{screen}");
+}
+
+#[test]
+fn resume_asks_once_for_the_rest_of_a_restart() {
+    let scene = one_local_volume();
+    scene.kill_when(&["restart", "db", "--yes"], |cluster| {
+        let mut journals = cluster.all("configmaps").into_iter();
+        journals.any(|journal| journal["data"]["entries"].is_string())
+    });
+    let running = scene.start_on_terminal(&["resume", "db"]);
+    running.wait_for_text("[y/N]");
+    running.send_keys("y\r");
+    let output = running.wait().expect_exit(0);
+    assert!(output.contains("restart db-0"), "{output:?}");
 }

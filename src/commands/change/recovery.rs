@@ -117,8 +117,13 @@ impl Change<'_> {
         if let Some(sequence) = &run.plan.part_of
             && run.has_resumable_sequence()
         {
+            let verb = if run.resumes_whole_sequence() {
+                "follows"
+            } else {
+                "is shown"
+            };
             ui.status(&format!(
-                "the rest of the {} is shown after this run",
+                "the rest of the {} {verb} after this run",
                 sequence.noun()
             ));
         }

@@ -46,6 +46,8 @@ pub(in crate::commands) struct Rolling<'a> {
     pub(in crate::commands) input: &'a PlanInput,
     pub(in crate::commands) criteria: &'a Criteria,
     pub(in crate::commands) restart: Restart,
+    /// Set if the user has agreed already to the actions, but not to any of their risks.
+    pub(in crate::commands) consent: Option<Consent>,
 }
 
 impl Rolling<'_> {
@@ -177,6 +179,20 @@ impl Rolling<'_> {
             Box::pin(change.preflight(&runs, &self.restart.overrides, journals)).await?;
         outline.accepted.extend(clearance.accepted);
         outline.notes.extend(clearance.notes);
+
+        let has_risks = !outline.accepted.is_empty()
+            || !outline.caveats().is_empty()
+            || outline.plans().any(|plan| !plan.confirmations.is_empty());
+        if self.consent.is_some() && !has_risks && !change.args.yes {
+            let ui = &change.context.ui;
+            let screen = ui.stderr_screen();
+            ui.print_stderr(&view::restart::outline(
+                outline,
+                change.args.detail(),
+                &screen,
+            ));
+            return Ok(self.consent);
+        }
 
         let WorkloadRef {
             name, namespace, ..
