@@ -2,6 +2,7 @@
 
 use crate::etcd::loses_its_majority;
 use crate::migrate::migrate_member;
+use crate::restart::restart;
 use crate::support::{Namespace, codes, finding, proves, row, rows, short, workload};
 
 /// Sends a request to a server as a client without a name, and prints the response.
@@ -100,6 +101,7 @@ fn a_server_is_migrated(namespace: &Namespace) {
     set(namespace, "CREATE", "ORDERS", r#""num_replicas":3"#);
     write(namespace, "ORDERS");
     let done = migrate_member(namespace, "nats-1", &[]);
+    restart(namespace, "nats", &["nats"]);
     namespace.until("nats", "servers that are safe to stop", |report| {
         are_safe(report, 4)
     });

@@ -2,6 +2,7 @@
 
 use crate::etcd::{is_healthy, loses_its_majority};
 use crate::migrate::migrate_member;
+use crate::restart::restart;
 use crate::support::{Namespace, codes, proves, row, short, workload};
 
 fn client(namespace: &Namespace, pod: &str, words: &[&str]) -> String {
@@ -21,6 +22,7 @@ fn zookeeper_servers_are_migrated_removed_and_added_again() {
     );
     client(&namespace, "zk-1", &["create", "/shop", "kept"]);
     let done = migrate_member(&namespace, "zk-1", &[]);
+    restart(&namespace, "zk", &["zk"]);
     namespace.until("zk", "three voting servers", is_healthy);
     assert!(client(&namespace, "zk-1", &["get", "/shop"]).contains("kept"));
     proves(format!("a server is migrated with its data: {done}"));
