@@ -4,7 +4,7 @@ SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .ONESHELL:
 .DEFAULT_GOAL := help
-.PHONY: help root packages build install cluster demo test test-all bench book dist clean-cluster
+.PHONY: help root packages build install cluster demo test test-all soak bench book dist clean-cluster
 
 CLUSTER := tests/cluster/cluster
 
@@ -42,12 +42,18 @@ PART := # from the command line only
 test-all: root ## the same with all script and live tests; PART=1/7 to PART=7/7: in parts of under an hour
 	@tests/all all $(PART)
 
+SEED := # from the command line only
+ROUNDS := 14
+soak: root ## random jobs with random faults, 15 in each round; SEED=N: from that seed on, instead of a new one; ROUNDS=N
+	@tests/soak $(ROUNDS) $(SEED)
+
 bench: ## measure the plugin against kubectl and the engines' own tools: 30,000 pods, scale-downs, switchovers, migrations
 	@tests/bench/run
 	tests/bench/scaling
 	tests/bench/promote
 	tests/bench/restart
 	EXCHANGE=1 tests/bench/restart
+	EXCHANGE=1 PROBES=slow tests/bench/restart 3
 	tests/bench/exchange
 	tests/bench/pooler
 	tests/bench/rebuild

@@ -20,6 +20,11 @@ jobs:
       part: ${{ matrix.part }}
       parts: ${{ strategy.job-total }}
 
+  soak:
+    uses: ./.github/workflows/suite.yml
+    with:
+      target: soak
+
   core:
     strategy:
       fail-fast: false

@@ -4,7 +4,7 @@ on:
   workflow_call:
     inputs:
       target:
-        description: test or test-all
+        description: test, test-all or soak
         type: string
         default: test
       part:

@@ -10,7 +10,7 @@ use crate::support::{
 
 /// A workload of the other tests as most people write it: without a Service for writes and without
 /// a declaration, and with these changes.
-fn by_ordinal(name: &str, class: &str, changes: &[(&str, &str)]) -> String {
+pub(crate) fn by_ordinal(name: &str, class: &str, changes: &[(&str, &str)]) -> String {
     let documents = workload(name);
     let documents: Vec<&str> = documents
         .split("---\n")

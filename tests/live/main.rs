@@ -73,6 +73,7 @@ mod rethinkdb;
 mod rollout;
 mod scale_down;
 mod sequences;
+mod soak;
 mod storage;
 mod troubles;
 mod troubles_clients;

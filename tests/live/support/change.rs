@@ -223,6 +223,30 @@ impl Running {
         run("kill", &[signal, &self.child.id().to_string()]).ok();
     }
 
+    /// Sends a signal, unless the command has ended.
+    pub(crate) fn try_signal(&mut self, signal: &str) {
+        if self.child.try_wait().expect("a child").is_none() {
+            self.signal(signal);
+        }
+    }
+
+    /// Waits until this share of the steps has begun, and returns that line of the progress. `None`
+    /// if the command ends before.
+    pub(crate) fn until_progress(&mut self, share: f64) -> Option<String> {
+        let share_of = |line: &str| {
+            let (step, steps) = line.split(' ').next()?.split_once('/')?;
+            Some(step.parse::<f64>().ok()? / steps.parse::<f64>().ok()?)
+        };
+        while self.child.try_wait().expect("a child").is_none() {
+            let output = self.output();
+            if let Some(line) = output.lines().find(|line| share_of(line) > Some(share)) {
+                return Some(line.to_owned());
+            }
+            thread::sleep(Duration::from_millis(20));
+        }
+        None
+    }
+
     /// Waits for its end. Standard output and standard error are combined.
     #[track_caller]
     pub(crate) fn end(mut self) -> CommandResult {

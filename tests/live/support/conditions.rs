@@ -32,6 +32,16 @@ struct Exemption {
 
 const EXEMPTIONS: &[Exemption] = &[
     Exemption {
+        tests: "db-soak-as-admin maria-soak-as-admin my-soak-as-admin redis-soak-as-admin",
+        from: &[
+            Condition::Roles,
+            Condition::Restricted,
+            Condition::Quota,
+            Condition::Labels,
+        ],
+        because: "a soak also covers servers that start as root, on a cluster without rules",
+    },
+    Exemption {
         tests: "promote-pg",
         from: &[Condition::Roles],
         because: "the roles leave out the permission to patch Endpoints",

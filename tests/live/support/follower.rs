@@ -13,6 +13,29 @@ const MAX_COMMANDS: usize = 4;
 /// The time that a command gets to take effect before another one is typed.
 const PATIENCE: Duration = Duration::from_secs(30);
 
+/// The most commands after a fault in a run, where a command may come too early.
+const MAX_RECOVERY_COMMANDS: usize = 8;
+
+/// The time in which a person reads an error.
+const READING_TIME: Duration = Duration::from_secs(5);
+
+/// The findings that do not end by themselves.
+const OF_RUNS: [&str; 5] = [
+    "writes-down",
+    "unfinished-run",
+    "run-leftover",
+    "member-fenced",
+    "writes-to-replica",
+];
+
+/// The findings that the setup of a test causes, or a job that has ended as planned.
+const UNRELATED: &[&str] = &[
+    "configuration-differs",
+    "volume-node-cordoned",
+    "node-shared",
+    "replica-writable",
+];
+
 /// The beginnings of commands that cure nothing.
 const READS: [&str; 6] = [
     "kubectl get ",
@@ -79,22 +102,76 @@ impl Namespace {
     /// line must succeed.
     #[track_caller]
     pub(crate) fn type_line(&self, line: &str) -> String {
-        println!("$ {line}");
-        let mut shell = self.program("sh");
-        shell.current_dir(self.directory());
-        shell.args(["-c", &format!("{CONFIRM}\n{line}")]);
-
-        let mut result = CommandResult::of(&mut shell, |_| ());
+        let mut result = self.try_line(line);
         // A container that crashes runs for a moment at each attempt, which can refuse a plan.
         if result.code == 4 {
             println!("repeated after: {}", truncate(&result.stderr));
-            result = CommandResult::of(&mut shell, |_| ());
+            result = self.try_line(line);
         }
         let output = result.combined();
         print_screen(&output);
         assert_eq!(result.code, 0, "{line}: {}", truncate(&output));
         output
     }
+
+    fn try_line(&self, line: &str) -> CommandResult {
+        println!("$ {line}");
+        let mut shell = self.program("sh");
+        shell.current_dir(self.directory());
+        shell.args(["-c", &format!("{CONFIRM}\n{line}")]);
+        CommandResult::of(&mut shell, |_| ())
+    }
+
+    /// After a fault, types what `status` prints, and what a command that fails prints, until all
+    /// members are ready and no problem is left. Fails on a dead end.
+    #[track_caller]
+    pub(crate) fn recover(&self, set: &str) {
+        let mut hinted = None;
+        for _ in 0..MAX_RECOVERY_COMMANDS {
+            let Some(line) = hinted.take().or_else(|| self.next_recovery_command(set)) else {
+                return;
+            };
+            let result = self.try_line(&line);
+            self.record(&result.combined());
+            if result.code != 0 {
+                let (_, error) = result.stderr.split_once("error: ").unwrap_or_default();
+                println!("  exit code {}: {}", result.code, truncate(error));
+                let mut parts = error.split('`');
+                let hint = parts
+                    .find(|part| part.starts_with("kubectl ") && *part != line && !is_read(part));
+                hinted = hint.map(str::to_owned);
+                std::thread::sleep(READING_TIME);
+            }
+        }
+        panic!("a dead end: {}", self.screen(set));
+    }
+
+    /// `None` once the database is healthy.
+    #[track_caller]
+    fn next_recovery_command(&self, set: &str) -> Option<String> {
+        let began = Instant::now();
+        eventually("a healthy database, or a command", || {
+            let mut report = self.try_report(set, &[])?;
+            let found = report["findings"].as_array_mut().expect("findings");
+            found.retain(|finding| !UNRELATED.iter().any(|code| finding["code"] == *code));
+            let is_ready = report["head"]["ready"] == self.replicas(set);
+            if is_ready && problems(&report).next().is_none() {
+                return Ok(None);
+            }
+
+            // Nobody repairs a member that is only starting.
+            let is_of_run = problems(&report)
+                .any(|finding| OF_RUNS.iter().any(|code| finding["code"] == *code));
+            match first_change(&report) {
+                Some(line) if is_of_run || began.elapsed() > PATIENCE => Ok(Some(line)),
+                Some(_) | None => Err(short(&report)),
+            }
+        })
+    }
+}
+
+fn is_read(line: &str) -> bool {
+    READS.iter().any(|read| line.starts_with(read)) && !line.contains(" | kubectl ")
 }
 
 fn problems(report: &Value) -> impl Iterator<Item = &Value> {
@@ -112,9 +189,6 @@ fn first_change(report: &Value) -> Option<String> {
         }
     }
     let needs_person = |line: &str| line.contains(" debug ") && !line.contains(" -- ");
-    let is_read = |line: &str| {
-        READS.iter().any(|read| line.starts_with(read)) && !line.contains(" | kubectl ")
-    };
     commands
         .into_iter()
         .find(|line| !is_read(line) && !needs_person(line))

@@ -39,7 +39,7 @@ pub(crate) use conditions::TEAM_LABEL;
 pub(crate) use database::{Database, Engine, MARIADB, MYSQL, POSTGRES, REDIS, VALKEY};
 pub(crate) use faulty_client::FaultyClient;
 pub(crate) use jobs::{MAY_CRASH, Method, TWO_MEMBERS, edited};
-pub(crate) use oracle::{Dialect, Job, Oracle, Topic, with_archive};
+pub(crate) use oracle::{Dialect, Difference, Job, Oracle, Topic, with_archive};
 pub(crate) use proxy::{Fault, KubectlProxy, Proxy};
 pub(crate) use read_set::{with_plain_primary, with_read_set};
 pub(crate) use report::{codes, finding, row, rows, short, suggestion};

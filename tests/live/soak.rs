@@ -1,0 +1,316 @@
+//! Random jobs with random faults. After a fault, only the commands on the screens are typed, and
+//! the oracle judges the result of each job. `make soak` runs this with new seeds.
+
+use fastrand::Rng;
+
+use crate::early_route::with_slow_probe;
+use crate::exchange;
+use crate::support::{
+    Database, Dialect, Difference, Engine, Job, MARIADB, MYSQL, Oracle, POSTGRES, REDIS, Running,
+    Topic, eventually, proves, with_archive, workload,
+};
+
+const JOBS_PER_SEED: usize = 5;
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Server {
+    Postgres,
+    Mariadb,
+    Mysql,
+    Redis,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Layout {
+    /// Any member can be the primary, and a Service follows it.
+    Service,
+    /// The first member is always the primary, and clients use its name.
+    FixedRoles,
+    /// The same with a Service, and probes that begin late.
+    SlowProbes,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Task {
+    Promote,
+    Restart,
+    Migrate,
+    Rebuild,
+    ScaleDown,
+    /// The node of the primary fails, and returns once writes work again.
+    LoseNode,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Fault {
+    Kill,
+    Interrupt,
+    /// A policy denies all changes of pods and Services until the run has ended.
+    Deny,
+    /// The pod with this ordinal is deleted.
+    Evict(u32),
+    Reapply,
+}
+
+/// The choices of a seed that last for all its jobs.
+#[derive(Debug)]
+struct World {
+    server: Server,
+    layout: Layout,
+    class: &'static str,
+    /// The end of a name in `support/conditions.rs`.
+    conditions: &'static str,
+}
+
+fn choose<T: Copy>(random: &mut Rng, options: &[T]) -> T {
+    options[random.usize(..options.len())]
+}
+
+impl World {
+    fn draw(random: &mut Rng) -> Self {
+        use Layout::{FixedRoles, Service, SlowProbes};
+        use Server::{Mariadb, Mysql, Postgres, Redis};
+        Self {
+            server: choose(random, &[Postgres, Postgres, Mariadb, Mysql, Redis]),
+            layout: choose(
+                random,
+                &[Service, Service, FixedRoles, FixedRoles, SlowProbes],
+            ),
+            class: choose(random, &["local-path", "network"]),
+            conditions: choose(random, &["soak", "soak", "soak-as-admin"]),
+        }
+    }
+
+    fn engine(&self) -> (Engine, Dialect, u16) {
+        match self.server {
+            Server::Postgres => (POSTGRES, Dialect::POSTGRES, 5432),
+            Server::Mariadb => (MARIADB, Dialect::MYSQL, 3306),
+            Server::Mysql => (MYSQL, Dialect::MYSQL, 3306),
+            Server::Redis => (REDIS, Dialect::REDIS, 6379),
+        }
+    }
+
+    fn manifest(&self) -> String {
+        let mut manifest = match (self.server, self.layout) {
+            (Server::Postgres, Layout::Service) => with_archive(&workload("postgres")),
+            (Server::Postgres, _) => with_archive(&exchange::postgres("local-path")),
+            (Server::Mariadb, Layout::Service) => workload("mariadb"),
+            (Server::Mariadb, _) => exchange::mariadb(),
+            (Server::Mysql, Layout::Service) => workload("mysql"),
+            (Server::Mysql, _) => exchange::by_ordinal("mysql", "local-path", &[]),
+            (Server::Redis, Layout::Service) => workload("redis"),
+            (Server::Redis, _) => exchange::redis("local-path"),
+        };
+        if self.layout == Layout::SlowProbes {
+            let (engine, _, port) = self.engine();
+            manifest = with_slow_probe(&manifest, engine.set, port, 15);
+        }
+        manifest.replace("local-path", self.class)
+    }
+}
+
+struct Soak<'d> {
+    world: World,
+    set: &'static str,
+    db: &'d Database,
+    oracle: Oracle<'d>,
+    random: Rng,
+}
+
+impl Soak<'_> {
+    /// Runs a job on a healthy database, and leaves it healthy. Returns the primary.
+    fn job(&mut self, primary: &str) -> String {
+        use Task::{LoseNode, Migrate, Promote, Rebuild, Restart, ScaleDown};
+        // All is drawn in advance, so that the series does not depend on how earlier jobs ended.
+        let random = &mut self.random;
+        let tasks = [
+            Promote, Promote, Promote, Restart, Migrate, Rebuild, ScaleDown, LoseNode,
+        ];
+        let mut task = choose(random, &tasks);
+        let evict = Fault::Evict(random.u32(..3));
+        let faults = [
+            Fault::Kill,
+            Fault::Kill,
+            Fault::Interrupt,
+            Fault::Deny,
+            evict,
+            Fault::Reapply,
+        ];
+        let fault = choose(random, &faults);
+        let progress = random.f64();
+        let replicas: Vec<String> = (0..3)
+            .map(|n| self.db.pod(n))
+            .filter(|pod| pod != primary)
+            .collect();
+        let replica = &replicas[random.usize(..2)];
+
+        let namespace = &self.db.namespace;
+        let set = self.set;
+        let is_possible = match task {
+            LoseNode => self.is_alone_on_node(primary),
+            ScaleDown => primary != self.db.pod(2),
+            Promote | Restart | Migrate | Rebuild => true,
+        };
+        if !is_possible {
+            task = Promote;
+        }
+        let line = match task {
+            Promote => format!("promote {set} --to {replica}"),
+            Restart => format!("restart {set}"),
+            Migrate => format!("migrate {replica}"),
+            Rebuild => format!("rebuild {replica}"),
+            ScaleDown => format!("scale-down {set} --replicas 2"),
+            LoseNode => return self.lose_node(primary),
+        };
+        self.run_with_fault(&line, fault, progress);
+        namespace.recover(set);
+        if namespace.replicas(set) == 2 {
+            namespace.job(&format!("scale-up {set} --replicas 3"));
+        }
+        self.judge(Job::Planned, Some(fault), &line)
+    }
+
+    /// The client must survive, and a failover needs to know the state of the other members.
+    fn is_alone_on_node(&self, pod: &str) -> bool {
+        let namespace = &self.db.namespace;
+        let node = namespace.field(&format!("pod/{pod}"), "{.spec.nodeName}");
+        let nodes = namespace.field("pod", "{.items[*].spec.nodeName}");
+        nodes.matches(&node).count() == 1
+    }
+
+    fn lose_node(&self, primary: &str) -> String {
+        let node = self.db.failing_node_of(primary);
+        println!("! {} fails", node.name);
+        let dead = node.kill();
+        node.until_down();
+        let (failover, _) = self.db.type_command(&self.db.suggested("--failover"));
+        assert_eq!(failover.code, 0, "{failover:?}");
+        self.db.until_written(1);
+        drop(dead);
+        self.db.namespace.recover(self.set);
+        self.judge(Job::Failover, None, "a lost node")
+    }
+
+    /// `progress` is the share of the steps before the fault.
+    fn run_with_fault(&self, line: &str, fault: Fault, progress: f64) {
+        let namespace = &self.db.namespace;
+        println!("$ {line}");
+        let words: Vec<&str> = line.split(' ').chain(["--yes", "--timeout=200s"]).collect();
+        let mut running = Running::begin_until(namespace, &words, "plan for ");
+        println!("! {fault:?} at {:?}", running.until_progress(progress));
+
+        let mut policy = None;
+        match fault {
+            Fault::Kill => running.try_signal("-KILL"),
+            Fault::Interrupt => running.try_signal("-INT"),
+            Fault::Deny => {
+                let rule = "!has(request.options.fieldManager) || \
+                            request.options.fieldManager != 'kubectl-stateful'";
+                policy = Some(namespace.policy("freeze", "UPDATE", &["pods", "services"], rule));
+            }
+            Fault::Evict(ordinal) => {
+                self.db.kubectl(&format!(
+                    "delete pod SET-{ordinal} --wait=false --ignore-not-found"
+                ));
+            }
+            Fault::Reapply => namespace.apply(&self.world.manifest()),
+        }
+        let ended = running.end();
+        drop(policy);
+        println!("  exit code {}", ended.code);
+        namespace.record(&ended.stderr);
+    }
+
+    /// Asks the oracle, and prepares the next job. Returns the primary.
+    fn judge(&self, job: Job, fault: Option<Fault>, after: &str) -> String {
+        let primary = self.db.assert_healthy(after);
+        let mut unannounced = self.oracle.judge(job).unannounced;
+        if let Some(fault) = fault {
+            unannounced.retain(|difference| !self.is_caused_by(fault, difference));
+        }
+        assert!(unannounced.is_empty(), "{after}: {unannounced:#?}");
+
+        // The quota has room for only one retained volume.
+        let namespace = &self.db.namespace;
+        self.db.kubectl("uncordon node-1 node-2 node-3");
+        if namespace.claims().len() > 3 {
+            namespace.job(&format!("cleanup {} --allow data-loss", self.set));
+            eventually("three PVCs", || match namespace.claims() {
+                claims if claims.len() == 3 => Ok(()),
+                claims => Err(claims.join(" ")),
+            });
+        }
+        self.oracle.configure_primary();
+        primary
+    }
+
+    /// Whether the fault would make this difference without any run.
+    fn is_caused_by(&self, fault: Fault, difference: &Difference) -> bool {
+        let Difference { topic, name, .. } = difference;
+        match fault {
+            Fault::Kill | Fault::Interrupt | Fault::Deny => false,
+            // It may point the Service to a replica.
+            Fault::Reapply => *topic == Topic::Pause && self.world.layout == Layout::Service,
+            Fault::Evict(ordinal) => {
+                let is_in_memory = self.world.server != Server::Postgres
+                    && matches!(topic, Topic::Setting | Topic::Login);
+                is_in_memory
+                    || *topic == Topic::Pause
+                    || *name == format!("pod/{}", self.db.pod(ordinal))
+            }
+        }
+    }
+}
+
+/// Runs the seed that is `offset` after `KUBECTL_STATEFUL_SEED`.
+fn soak(offset: u64) {
+    let first =
+        std::env::var("KUBECTL_STATEFUL_SEED").map_or(0, |seed| seed.parse().expect("a number"));
+    let seed = first + offset;
+    let mut random = Rng::with_seed(seed);
+    let world = World::draw(&mut random);
+    println!("seed {seed}: {world:?}");
+    println!("repeat it with: KUBECTL_STATEFUL_SEED={seed} tests/live/run soak::first_seed");
+
+    let (engine, dialect, _) = world.engine();
+    let set = engine.set;
+    let (engine, route) = match world.layout {
+        Layout::Service => (engine, format!("{set}-rw")),
+        Layout::FixedRoles => (engine.by_name(), format!("{set}-0.{set}")),
+        Layout::SlowProbes => (engine.by_name(), format!("{set}-primary")),
+    };
+    let db = &Database::install(engine, world.conditions, |namespace| {
+        namespace.apply(&world.manifest());
+    });
+    let oracle = Oracle::begin(&db.namespace, dialect, &route);
+    let mut soak = Soak {
+        world,
+        set,
+        db,
+        oracle,
+        random,
+    };
+
+    let mut primary = db.pod(0);
+    for number in 1..=JOBS_PER_SEED {
+        primary = soak.job(&primary);
+        proves(format!("job {number} of seed {seed}"));
+    }
+}
+
+// One test for each cluster of `tests/live/run`.
+
+#[test]
+fn first_seed() {
+    soak(0);
+}
+
+#[test]
+fn second_seed() {
+    soak(1);
+}
+
+#[test]
+fn third_seed() {
+    soak(2);
+}
