@@ -51,7 +51,7 @@ fn is_green(report: &serde_json::Value, nodes: usize) -> bool {
 
 /// Migrates a node. Without a delay, as configured here, its shards would be allocated to the other
 /// nodes at once.
-fn a_node_is_migrated_with_its_shards(namespace: &Namespace) {
+fn a_node_is_migrated_with_its_shards(namespace: &Namespace, members: usize) {
     let index = |timeout: &str| {
         let settings =
             serde_json::json!({"index.unassigned.node_left.delayed_timeout": value(timeout)})
@@ -62,8 +62,8 @@ fn a_node_is_migrated_with_its_shards(namespace: &Namespace) {
         );
     };
     index("0s");
-    let well = |report: &serde_json::Value| is_green(report, 4);
-    namespace.until_with("os", &LONG_PROBE_TIMEOUT, "green", well);
+    let well = |report: &serde_json::Value| is_green(report, members);
+    namespace.until_with("os-data", &LONG_PROBE_TIMEOUT, "green", well);
     let places = || {
         let output = opensearch(namespace, &["localhost:9200/_cat/shards/shop?h=shard,node"]);
         output
@@ -95,7 +95,7 @@ fn a_node_is_migrated_with_its_shards(namespace: &Namespace) {
         before,
         "the same shards on every node, and no changed setting: {done}"
     );
-    namespace.until_with("os", &LONG_PROBE_TIMEOUT, "green again", well);
+    namespace.until_with("os-data", &LONG_PROBE_TIMEOUT, "green again", well);
     let count = opensearch(namespace, &["localhost:9200/shop/_count"]);
     assert!(
         count.contains("\"count\":200") && count.contains("\"failed\":0"),
@@ -103,20 +103,40 @@ fn a_node_is_migrated_with_its_shards(namespace: &Namespace) {
     );
     index("");
     proves(format!(
-        "OpenSearch's os-data-2 was migrated with its shards, and none was allocated to other \
+        "os-data-2 was migrated with its shards, and none was allocated to other \
          nodes: {done}"
     ));
 }
 
 #[test]
 fn opensearch_shards_move_before_a_node_is_removed() {
-    let namespace = Namespace::new("opensearch");
-    namespace.start(&workload("opensearch"), "os-data", 3);
+    masters_and_data_nodes_are_removed(&Namespace::new("opensearch"), &workload("opensearch"));
+}
+
+pub(crate) fn masters_and_data_nodes_are_removed(namespace: &Namespace, manifest: &str) {
+    namespace.start(manifest, "os-data", 3);
     namespace.wait_for_ready_pods("os-master", 2);
     namespace.is_listed_as("os 5/5 5/5 4/5");
-    a_cluster_manager_is_removed(&namespace);
+    a_cluster_manager_is_removed(namespace);
+    data_nodes_are_migrated_and_removed(namespace, 4);
+
+    namespace.changes(&["undo", "os-master", "--yes"]);
+    namespace.until_with(
+        "os",
+        &LONG_PROBE_TIMEOUT,
+        "three data nodes again",
+        |report| is_green(report, 4),
+    );
+    proves(
+        "2 -> 3 data nodes: undo adds the node again, by the name of the other \
+         StatefulSet",
+    );
+}
+
+/// `members` counts the pods of all StatefulSets.
+pub(crate) fn data_nodes_are_migrated_and_removed(namespace: &Namespace, members: usize) {
     opensearch(
-        &namespace,
+        namespace,
         &[
             "-XPUT",
             "localhost:9200/shop",
@@ -129,7 +149,7 @@ fn opensearch_shards_move_before_a_node_is_removed() {
         .collect::<Vec<_>>()
         .concat();
     opensearch(
-        &namespace,
+        namespace,
         &[
             "-XPOST",
             "localhost:9200/shop/_bulk?refresh=true",
@@ -137,8 +157,8 @@ fn opensearch_shards_move_before_a_node_is_removed() {
             &lines,
         ],
     );
-    namespace.until_with("os", &LONG_PROBE_TIMEOUT, "green", |report| {
-        is_green(report, 4)
+    namespace.until_with("os-data", &LONG_PROBE_TIMEOUT, "green", |report| {
+        is_green(report, members)
     });
 
     let down = [
@@ -156,7 +176,7 @@ fn opensearch_shards_move_before_a_node_is_removed() {
     proves("if an index has as many copies as there are data nodes, none of them is removed");
 
     opensearch(
-        &namespace,
+        namespace,
         &[
             "-XPUT",
             "localhost:9200/shop/_settings",
@@ -170,7 +190,7 @@ fn opensearch_shards_move_before_a_node_is_removed() {
             "watermark": {"low": value(low), "high": value(high), "flood_stage": value(high)},
         }}});
         opensearch(
-            &namespace,
+            namespace,
             &[
                 "-XPUT",
                 "localhost:9200/_cluster/settings",
@@ -184,31 +204,19 @@ fn opensearch_shards_move_before_a_node_is_removed() {
     marks(["", "", ""]);
     proves("a node is not removed if its shards would exceed the disk watermarks of the others");
 
-    a_node_is_migrated_with_its_shards(&namespace);
+    a_node_is_migrated_with_its_shards(namespace, members);
 
     namespace.changes(&[&down[..], &["--yes"]].concat());
-    let count = opensearch(&namespace, &["localhost:9200/shop/_count"]);
+    let count = opensearch(namespace, &["localhost:9200/shop/_count"]);
     assert!(
         count.contains("\"count\":200") && count.contains("\"failed\":0"),
         "{count}"
     );
-    assert_no_exclusions(&namespace);
-    namespace.until_with("os", &LONG_PROBE_TIMEOUT, "two data nodes", |report| {
-        is_green(report, 3)
+    assert_no_exclusions(namespace);
+    namespace.until_with("os-data", &LONG_PROBE_TIMEOUT, "two data nodes", |report| {
+        is_green(report, members - 1)
     });
-    proves("OpenSearch 3 -> 2 data nodes: every document exists, and no exclusion remains");
-
-    namespace.changes(&["undo", "os-master", "--yes"]);
-    namespace.until_with(
-        "os",
-        &LONG_PROBE_TIMEOUT,
-        "three data nodes again",
-        |report| is_green(report, 4),
-    );
-    proves(
-        "OpenSearch 2 -> 3 data nodes: undo adds the node again, by the name of the other \
-         StatefulSet",
-    );
+    proves("3 -> 2 data nodes: every document exists, and no exclusion remains");
 }
 
 #[track_caller]
@@ -255,7 +263,7 @@ fn a_cluster_manager_is_removed(namespace: &Namespace) {
     let last = [&down[..], &["--allow", "redundancy", "--to-zero"]].concat();
     namespace.refuses(&last, &["no master-eligible node would remain"]);
     proves(
-        "OpenSearch 2 -> 1 cluster managers: the vote moves first; data nodes do not count for the \
+        "2 -> 1 cluster managers: the vote moves first; data nodes do not count for the \
          quorum",
     );
 }

@@ -22,6 +22,7 @@ mod drain;
 mod draining;
 mod early_configuration;
 mod early_route;
+mod elasticsearch;
 mod etcd;
 mod exchange;
 mod failover;
