@@ -83,6 +83,16 @@ pub struct ServicePort {
     pub target: String,
 }
 
+impl ServicePort {
+    /// The number of its target in a pod with these containers; `None` if none has that name.
+    pub fn target_in(&self, containers: &[super::ContainerSpec]) -> Option<u16> {
+        let named = containers
+            .iter()
+            .find_map(|container| container.port_names.get(&self.target));
+        named.copied().or_else(|| self.target.parse().ok())
+    }
+}
+
 impl Service {
     /// Whether `host` is its name, alone or with its namespace.
     pub fn is_host(&self, host: &str) -> bool {

@@ -11,7 +11,7 @@ use std::mem;
 
 use super::{START_SECONDS, Situation, commits, pooler};
 use crate::analyze::facts::route::future_pod;
-use crate::model::{ContainerSpec, PodName, Resource, Service};
+use crate::model::{PodName, Resource};
 use crate::plan::{
     AppliedWhen, Check, EarlyRoute, Effect, Goal, MemberIs, ObjectRef, Outage, Phase, Plan, PodIs,
     RolesHave, RouteIs, RouteStage, SetHas, Step, Timeout, Undo, UndoRules, When,
@@ -85,7 +85,9 @@ fn find(situation: &Situation<'_>, member: &PodName) -> Option<EarlyRoute> {
     for service in &routes.value()?.exclusive {
         if !service.publish_not_ready && !service.selector.is_empty() {
             services.push(ObjectRef::of(&service.meta));
-            ports.extend(target_ports(service, &set.template.containers));
+            for port in &service.ports {
+                ports.extend(port.target_in(&set.template.containers));
+            }
         }
     }
     if ports.is_empty() {
@@ -105,19 +107,6 @@ fn find(situation: &Situation<'_>, member: &PodName) -> Option<EarlyRoute> {
         ports: ports.into_iter().collect(),
         has_late_clients,
     })
-}
-
-fn target_ports(service: &Service, containers: &[ContainerSpec]) -> Vec<u16> {
-    let named = |target: &str| {
-        containers
-            .iter()
-            .find_map(|container| container.port_names.get(target).copied())
-    };
-    service
-        .ports
-        .iter()
-        .filter_map(|port| port.target.parse().ok().or_else(|| named(&port.target)))
-        .collect()
 }
 
 /// Completes a plan in which `primary` starts again with that role.

@@ -66,15 +66,6 @@ fn declared_ports(pod: &Pod) -> BTreeSet<u16> {
         .collect()
 }
 
-/// The port of a pod to which Kubernetes sends the connections; `None` if none has that name.
-pub(super) fn target_in(pod: &Pod, port: &ServicePort) -> Option<u16> {
-    let named = pod
-        .containers
-        .iter()
-        .find_map(|container| container.port_names.get(&port.target));
-    named.copied().or_else(|| port.target.parse().ok())
-}
-
 pub(super) fn unrouted(service: &Service, predicate: &str) -> Finding {
     let subject = Subject::Service(service.meta.name.clone());
     Finding::new(Severity::Critical, Code::WritesUnrouted, subject, predicate)
@@ -89,7 +80,7 @@ fn wrong_port<'a>(context: &SetContext<'a>, service: &Service, pod: &'a Pod) -> 
         }
     }
     // A server may listen on ports that its pod does not declare.
-    let is_dead = |port: &&ServicePort| match target_in(pod, port) {
+    let is_dead = |port: &&ServicePort| match port.target_in(&pod.containers) {
         Some(target) => !listening.is_empty() && !listening.contains(&target),
         None => true,
     };
@@ -155,7 +146,7 @@ fn wrong_selector(
     let has_port = service
         .ports
         .iter()
-        .filter_map(|port| target_in(pod, port))
+        .filter_map(|port| port.target_in(&pod.containers))
         .any(|target| declared.contains(&target));
     let has_endpoint = context.index.snapshot().endpoints.iter().any(|endpoint| {
         endpoint.service == service.meta.name && endpoint.namespace == service.meta.namespace

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::dead_routes::{target_in, unrouted};
+use super::dead_routes::unrouted;
 use crate::analyze::facts::context::SetContext;
 use crate::analyze::findings::network::PROXIES;
 use crate::engine::clients::{Observation, Opening};
@@ -60,7 +60,7 @@ fn judge<'a>(context: &SetContext<'a>, engine: &str, pod: &'a Pod) -> Option<Fin
     let mut refused: Vec<&Service> = Vec::new();
     for service in services {
         for route in &service.ports {
-            let Some(target) = target_in(pod, route) else {
+            let Some(target) = route.target_in(&pod.containers) else {
                 continue;
             };
             // A sidecar serves the clients.
