@@ -41,6 +41,28 @@ fn settings_and_events_follow_the_primary() {
     oracle.assert_same("a switchover");
 }
 
+#[test]
+fn a_prepared_transaction_and_other_storage_engines_survive_a_switchover() {
+    for family in [MYSQL, MARIADB] {
+        let namespace = Namespace::new(&format!("{}-engines", family.set));
+        let oracle = start(&namespace, family, &[]);
+        oracle.query(
+            &family.pod(0),
+            "USE store; CREATE TABLE cache (n int) ENGINE = MEMORY; INSERT INTO cache VALUES (1); \
+             CREATE TABLE legacy (n int) ENGINE = MyISAM; INSERT INTO legacy VALUES (2); CREATE \
+             TABLE payments (n int PRIMARY KEY); XA START 'a'; INSERT INTO payments VALUES (3); \
+             XA END 'a'; XA PREPARE 'a'",
+        );
+        namespace.switch_over(family.set, Method::Service);
+        oracle.query(&family.pod(1), "XA COMMIT 'a'");
+        for ordinal in 0..2 {
+            let rows = "USE store; SELECT * FROM cache, legacy, payments";
+            oracle.until(&family.pod(ordinal), rows, "1\t2\t3");
+        }
+        oracle.assert_same("a switchover");
+    }
+}
+
 fn a_rebuild_is_exact_and_blocks_no_write(oracle: &Oracle<'_>, family: Family) {
     // FLUSH TABLES would wait for this report, and all writes to its table for FLUSH TABLES.
     oracle

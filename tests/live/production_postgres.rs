@@ -5,6 +5,7 @@ use std::thread;
 use std::time::Duration;
 
 use crate::failover::{freeze, thaw};
+use crate::migrate::migrate_member;
 use crate::resize::helm_upgrade;
 use crate::support::{
     CommandResult, Dialect, Job, Method, Namespace, Node, Oracle, TWO_MEMBERS, Topic, edited,
@@ -86,6 +87,15 @@ fn alter_system(oracle: &Oracle<'_>, pod: &str, assignment: &str) {
         pod,
         &format!("ALTER SYSTEM SET {assignment}; SELECT pg_reload_conf()"),
     );
+}
+
+/// Stops the checkpointer of db-0 for twice as long as [`SHORT_GRACE`].
+fn delay_checkpoints(namespace: &Namespace) {
+    let checkpointer = freeze(namespace, "db-0", |_, line| line.contains("checkpointer"));
+    thread::spawn(move || {
+        thread::sleep(Duration::from_secs(30));
+        thaw(&checkpointer);
+    });
 }
 
 fn crash_and_fail_over(namespace: &Namespace, primary: &str) -> CommandResult {
@@ -219,6 +229,58 @@ fn the_consumer_of_a_synchronized_slot_gets_every_row() {
     });
 }
 
+#[test]
+fn a_subscription_and_a_prepared_transaction_survive_a_switchover() {
+    let namespace = Namespace::new("db-subscribed");
+    let two_phases = ("args: [", "args: [-c, max_prepared_transactions=5, ");
+    let oracle = start(&namespace, &manifest(&[two_phases]));
+    oracle.sh(
+        "initdb -U postgres -A trust -N publisher; echo 'host all all all trust' \
+         >>publisher/pg_hba.conf; pg_ctl -D publisher -l publisher.log -o '-c wal_level=logical \
+         -k /tmp' start; table='CREATE TABLE feed (n serial PRIMARY KEY);'; query /tmp \
+         <<<\"$table CREATE PUBLICATION feed FOR TABLE feed\"; query db-rw <<<\"$table CREATE \
+         SUBSCRIPTION feed CONNECTION 'host=$ADDRESS' PUBLICATION feed\"; publish() { query /tmp \
+         <<<'INSERT INTO feed DEFAULT VALUES \\watch 0.2'; }; background publish",
+    );
+    oracle.query("db-0", "CREATE TABLE payments (n int)");
+
+    for (method, primary) in [(Method::Exchange, "db-0"), (Method::Service, "db-1")] {
+        oracle.query(
+            "db-0",
+            "BEGIN; INSERT INTO payments VALUES (1); PREPARE TRANSACTION 'payment'",
+        );
+        let done = namespace.switch_over("db", method);
+        assert!(done.combined().contains("prepared transaction"), "{done:?}");
+        oracle.query(primary, "COMMIT PREPARED 'payment'");
+
+        let last = oracle.sh("query /tmp <<<'SELECT max(n) FROM feed'");
+        let received = format!("SELECT count(*) FROM feed WHERE n <= {last}");
+        oracle.until(primary, &received, &last);
+        oracle.assert_same(&format!("{method:?}"));
+    }
+    assert_eq!(oracle.query("db-1", "SELECT count(*) FROM payments"), "2");
+}
+
+#[test]
+fn an_exchange_waits_for_a_slow_checkpoint_of_many_dirty_pages() {
+    let namespace = Namespace::new("db-dirty");
+    let oracle = start(&namespace, &manifest(&[SHORT_GRACE]));
+    alter_system(&oracle, "db-0", "bgwriter_lru_maxpages = 0");
+    oracle.accept_changes();
+
+    // One row fills a page, which saves CPU time and WAL.
+    oracle.query(
+        "db-0",
+        "CREATE TABLE bulk (n int, filler char(500)) WITH (fillfactor = 10); INSERT INTO bulk \
+         SELECT n, '' FROM generate_series(1, 20000) n",
+    );
+    delay_checkpoints(&namespace);
+    let done = namespace.switch_over("db", Method::Exchange);
+    assert!(!done.combined().contains("crash recovery"), "{done:?}");
+    assert_eq!(oracle.query("db-0", "SELECT count(*) FROM bulk"), "20000");
+    oracle.assert_same("an exchange");
+}
+
 fn a_query_that_blocks_replay_is_ended_before_the_pause(oracle: &Oracle<'_>) {
     oracle.sh(
         "PGPASSWORD=$USER_PASSWORD background query db-1.db -U store -c 'SELECT pg_sleep(900) FROM \
@@ -346,11 +408,7 @@ fn a_slow_checkpoint_precedes_a_restart_in_place(oracle: &Oracle<'_>) {
     let namespace = oracle.namespace;
     namespace.use_method("db", Method::Exchange);
     oracle.query("db-0", "CREATE UNLOGGED TABLE cache AS SELECT 1 AS n");
-    let checkpointer = freeze(namespace, "db-0", |_, line| line.contains("checkpointer"));
-    thread::spawn(move || {
-        thread::sleep(Duration::from_secs(30));
-        thaw(&checkpointer);
-    });
+    delay_checkpoints(namespace);
     namespace.job("restart db-0");
     assert_eq!(oracle.query("db-0", "SELECT n FROM cache"), "1");
     oracle.assert_same("a restart in place");
@@ -404,6 +462,12 @@ fn a_tablespace_on_a_second_volume_is_cloned_in_a_rejoin_and_a_rebuild() {
     );
     oracle.configure_primary();
 
+    namespace.switch_over("db", Method::Exchange);
+    proves(migrate_member(&namespace, "db-1", &[]));
+    namespace.job("cleanup db");
+    oracle.assert_same("an exchange and a migration");
+
+    namespace.use_method("db", Method::Service);
     crash_and_fail_over(&namespace, "db-0");
     oracle.assert_announced(Job::Failover, "a failover");
     namespace.job("rebuild db-0");

@@ -55,6 +55,33 @@ fn users_and_settings_of_valkey_follow_the_master() {
 }
 
 #[test]
+fn a_switchover_during_a_rewrite_of_the_aof_loses_no_key() {
+    let namespace = Namespace::new("redis-rewriting");
+    // A rewrite takes 20 s, as with much more data.
+    let slow = (
+        "'appendonly yes'",
+        "'appendonly yes' 'rdb-key-save-delay 10000'",
+    );
+    let oracle = start(&namespace, &[slow]);
+    let fill = "for n = 1, 2000 do redis.call('SET', 'bulk:' .. n, string.rep(n, 5000)) end";
+    oracle.query("redis-0", &format!("EVAL \"{fill}\" 0"));
+    let keys = oracle.query("redis-0", "DBSIZE");
+
+    for (method, master) in [(Method::Exchange, "redis-0"), (Method::Service, "redis-1")] {
+        for pod in ["redis-0", "redis-1"] {
+            // It is refused if the server has begun one by itself.
+            oracle.sh(&format!(
+                "rewrites() {{ cli {pod}.redis BGREWRITEAOF; cli {pod}.redis INFO persistence | \
+                 grep aof_rewrite_in_progress:1; }}; wait_until rewrites"
+            ));
+        }
+        namespace.switch_over("redis", method);
+        assert_eq!(oracle.query(master, "DBSIZE"), keys);
+        oracle.assert_same(&format!("{method:?}"));
+    }
+}
+
+#[test]
 fn every_job_works_without_the_command_config() {
     let namespace = Namespace::new("redis-hardened");
     let oracle = start(&namespace, &[WITHOUT_CONFIG, MAY_CRASH]);
