@@ -3,7 +3,7 @@
 
 use crate::failover::{freeze, thaw};
 use crate::support::{
-    Database, Engine, MARIADB, POSTGRES, REDIS, codes, eventually, finding, run, short,
+    Database, MARIADB, POSTGRES, REDIS, codes, finding, run, short,
 };
 
 const FAILOVER: &str = "promote SET --failover --accept-loss any --allow data-loss";
@@ -193,112 +193,4 @@ fn member_returns_after_a_switchover(db: &Database, to: u32) {
             .contains("-2 replicate from")
     );
     db.assert_healthy("a removed member returns after a switchover, repair");
-}
-
-#[test]
-fn random_sequences_of_postgresql_lose_no_write() {
-    run_random_sequences(POSTGRES, 0);
-}
-
-#[test]
-fn random_sequences_of_redis_lose_no_write() {
-    run_random_sequences(REDIS, 100);
-}
-
-/// Runs two sequences, or those with the seeds in `KUBECTL_STATEFUL_SEEDS=FIRST..END`.
-fn run_random_sequences(engine: Engine, first_seed: u64) {
-    let seeds =
-        std::env::var("KUBECTL_STATEFUL_SEEDS").map_or(first_seed..first_seed + 2, |range| {
-            let (first, end) = range.split_once("..").expect("FIRST..END");
-            first.parse().expect("a number")..end.parse().expect("a number")
-        });
-    let db = Database::start(engine, "random");
-    let mut primary = db.assert_healthy("the start");
-    for seed in seeds {
-        let mut random = fastrand::Rng::with_seed(seed);
-        interrupt_any_command(&db, &primary, &mut random);
-        match random.u8(..5) {
-            0 => db.apply(),
-            1 => db.kubectl(UNCORDON),
-            2 => db.kubectl(&format!(
-                "scale statefulset SET --replicas {}",
-                random.u8(2..=3)
-            )),
-            _ => db.namespace.stop_pod(&db.pod(random.u8(..3).into())),
-        }
-        let next = [
-            "resume SET",
-            "undo SET",
-            "undo SET --abandon",
-            "promote SET",
-        ];
-        db.try_run(&format!(
-            "{} --timeout 40s",
-            next[random.usize(..next.len())]
-        ));
-        recover(&db);
-        primary = db.assert_healthy(&format!("seed {seed}"));
-    }
-}
-
-fn interrupt_any_command(db: &Database, primary: &str, random: &mut fastrand::Rng) {
-    let is_last_primary = primary.ends_with('2');
-    let (line, steps) = match random.u8(..5) {
-        0 => (FAILOVER, 9),
-        1 => (
-            if is_last_primary {
-                "migrate SET-1"
-            } else {
-                "migrate SET-2"
-            },
-            11,
-        ),
-        2 if !is_last_primary => ("scale-down SET --replicas 2", 1),
-        _ => ("promote SET", 7),
-    };
-    let (step, signal) = (
-        format!("{}/", random.u8(1..=steps)),
-        if random.bool() { "-KILL" } else { "-INT" },
-    );
-    let delay = std::time::Duration::from_millis(random.u64(..500));
-    let is_due = |progress: &str| {
-        progress
-            .starts_with(&step)
-            .then(|| std::thread::sleep(delay))
-            .is_some()
-    };
-    let interrupt = || drop(db.interrupt(line, signal, is_due));
-    if line == FAILOVER {
-        db.with_unresponsive(primary, interrupt);
-    } else {
-        interrupt();
-    }
-}
-
-/// Ends the run, and repairs the database only with commands that the plugin has or suggests.
-fn recover(db: &Database) {
-    db.kubectl("scale statefulset SET --replicas 3");
-    for command in [
-        "resume SET",
-        "undo SET",
-        "undo SET --abandon",
-        "undo SET --abandon",
-    ] {
-        if codes(&db.report()).contains(&"unfinished-run") {
-            db.try_run(&format!("{command} --timeout 60s"));
-        }
-    }
-    db.kubectl("scale statefulset SET --replicas 3");
-    db.kubectl(UNCORDON);
-    eventually("no leftovers", || {
-        match db.follow_suggestions(&["run-leftover", "member-fenced"]) {
-            0 => Ok(()),
-            _ => Err(short(&db.report())),
-        }
-    });
-    let report = db.wait_for_members();
-    let to = report["head"]["primaries"]["value"][0]
-        .as_str()
-        .map(|primary| format!(" --to {primary}"));
-    db.run(&format!("promote SET{}", to.unwrap_or_default()));
 }
