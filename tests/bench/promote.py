@@ -179,8 +179,28 @@ def mysql(args):
 
 
 def mariadb(args):
-    servers = StatefulSet(args.plugin, "mariadb", "maria", "mysql", "maria-rw")
-    yield from promotions(args, "", servers, [0])
+    servers = StatefulSet(args.plugin, "mariadb", "maria", "mariadb", "maria-rw")
+
+    def graceful_takeover(old, new):
+        """As for MySQL."""
+        source, candidate, sibling = (writer.mysql(servers.ip(pod)) for pod in [old, new, "maria-2"])
+        source.run("SET GLOBAL read_only = ON")
+        (gtids,) = source.run("SELECT @@gtid_current_pos").fetchone()
+        candidate.run(f"SELECT MASTER_GTID_WAIT('{gtids}', 30)")
+        for statement in ["STOP SLAVE", "RESET SLAVE ALL", "SET GLOBAL read_only = OFF"]:
+            candidate.run(statement)
+        kubectl("patch", "service/maria-rw", "-p", json.dumps({"spec": {"selector": {POD_NAME: new}}}))
+        source.run(f"SET GLOBAL gtid_slave_pos = '{gtids}'")
+        for replica in [source, sibling]:
+            replica.run("STOP SLAVE")
+            replica.run(
+                f"CHANGE MASTER TO MASTER_HOST = '{new}.maria', MASTER_USER = 'replicator', "
+                "MASTER_PASSWORD = 'not-a-secret-either', MASTER_USE_GTID = slave_pos"
+            )
+            replica.run("START SLAVE")
+
+    yield from promotions(args, "", servers)
+    yield Method("statements of orchestrator", servers, graceful_takeover)
 
 
 def redis(args):

@@ -1,6 +1,6 @@
 """Writes over 20 connections, or $CLIENTS, until its standard input ends, like an application with a connection pool.
 
-    writer.py postgres|mysql|redis|sentinel ADDRESS
+    writer.py postgres|mysql|mariadb|redis|sentinel ADDRESS
 
 Prints `ready` once every connection has written. At the end, it prints the times of all acknowledged writes, the number of those that
 are missing and of those that failed, and the longest time that one took, as JSON.
@@ -61,10 +61,15 @@ def postgres(conninfo):
     return Sql(connection)
 
 
-def mysql(host):
+def mysql(host, user="root"):
     import pymysql
 
-    return Sql(pymysql.connect(host=host, user="root", password=PASSWORD, database="mysql", autocommit=True, connect_timeout=1))
+    return Sql(pymysql.connect(host=host, user=user, password=PASSWORD, database="mysql", autocommit=True, connect_timeout=1))
+
+
+def mariadb(host):
+    """`read_only` does not stop root."""
+    return mysql(host, "app")
 
 
 def redis(host, port=6379):
@@ -97,7 +102,10 @@ def retry(connect):
 
 
 def main():
-    connect = lambda: {"postgres": postgres, "mysql": mysql, "redis": redis, "sentinel": sentinel}[sys.argv[1]](sys.argv[2])
+    _, driver, address = sys.argv
+    connect = lambda: {"postgres": postgres, "mysql": mysql, "mariadb": mariadb, "redis": redis, "sentinel": sentinel}[driver](address)
+    if driver == "mariadb":
+        retry(lambda: mysql(address)).run(f"GRANT ALL ON mysql.* TO app IDENTIFIED BY '{PASSWORD}'")
     retry(connect).reset()
     numbers, acknowledged, ended = itertools.count(), {}, threading.Event()
     failed, latencies = [], []
