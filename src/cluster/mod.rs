@@ -71,9 +71,11 @@ pub struct Cluster {
     traffic: Cell<Traffic>,
     pending: pending::PendingRequests,
     idle_shells: exec::IdleShells,
+    passwords: exec::SharedPasswords,
     used_nodes: ownership::UsedNodes,
     former_nodes: ownership::FormerNodes,
     warnings: RefCell<Vec<String>>,
+    has_paused_again: Cell<bool>,
 }
 
 /// The requests so far.
@@ -112,7 +114,9 @@ impl Cluster {
             used_nodes: ownership::UsedNodes::default(),
             former_nodes: ownership::FormerNodes::default(),
             warnings: RefCell::default(),
+            has_paused_again: Cell::default(),
             idle_shells: exec::IdleShells::default(),
+            passwords: exec::SharedPasswords::default(),
         })
     }
 
@@ -140,7 +144,9 @@ impl Cluster {
             used_nodes: ownership::UsedNodes::default(),
             former_nodes: ownership::FormerNodes::default(),
             warnings: RefCell::default(),
+            has_paused_again: Cell::default(),
             idle_shells: exec::IdleShells::default(),
+            passwords: exec::SharedPasswords::default(),
         }
     }
 
@@ -154,6 +160,15 @@ impl Cluster {
 
     pub(crate) fn take_warnings(&self) -> Vec<String> {
         self.warnings.take()
+    }
+
+    /// Records that writes have stopped again after the step that resumed them.
+    pub(crate) fn note_second_pause(&self) {
+        self.has_paused_again.set(true);
+    }
+
+    pub(crate) fn take_second_pause(&self) -> bool {
+        self.has_paused_again.take()
     }
 
     fn client(&self) -> Client {

@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures_util::stream::{self, StreamExt};
 use tokio::time::Instant;
 
-use super::{Collected, Probing, ReadRequest, read_recipients, skipped_gap};
+use super::{Collected, Probing, ReadRequest, read_recipients, shared_passwords, skipped_gap};
 use crate::analyze::{Criteria, group_by_links};
 use crate::cluster::{Cluster, ClusterError};
 use crate::engine::{FirstLogin, separate_configurations};
@@ -261,7 +261,7 @@ impl PendingProbe {
         of_query + Duration::from_secs(engine.map_or(0, |engine| engine.client_start_seconds))
     }
 
-    fn has_output(&self, output: &ProbeOutput) -> bool {
+    pub(super) fn has_output(&self, output: &ProbeOutput) -> bool {
         output.pod_uid == self.pod.meta.uid && output.id == self.probe.id
     }
 }
@@ -275,8 +275,9 @@ pub(super) async fn probe_databases(
     run_probes(cluster, request, pending_probes(snapshot, request)).await
 }
 
-/// Sends the queries. Those that have met a sentinel with a password are repeated with the pods
-/// that may get it: few databases need that list of all pods of their namespace.
+/// Sends the queries. Those without credentials are repeated with the password of another member.
+/// Those that have met a sentinel with a password are repeated with the pods that may get it: few
+/// databases need that list of all pods of their namespace.
 async fn run_probes(
     cluster: &Cluster,
     request: &ReadRequest,
@@ -285,10 +286,25 @@ async fn run_probes(
     let kind = RecipientKind::Sentinels;
     let repeatable: Vec<PendingProbe> = queries
         .iter()
-        .filter(|query| RecipientKind::needed_by(&query.probe.argv) == Some(kind))
+        .filter(|query| {
+            let argv = &query.probe.argv;
+            RecipientKind::needed_by(argv) == Some(kind)
+                || Script::of(argv).is_some_and(|script| script.uses(Script::SHARED_PASSWORD))
+        })
         .cloned()
         .collect();
     let mut snapshot = Box::pin(send_patiently(cluster, request, queries)).await;
+
+    let lacking = Box::pin(shared_passwords::share(
+        cluster,
+        &repeatable,
+        &snapshot.probes,
+    ))
+    .await;
+    snapshot
+        .probes
+        .retain(|output| !lacking.iter().any(|query| query.has_output(output)));
+    snapshot.merge(Box::pin(send_patiently(cluster, request, lacking)).await);
 
     let mut by_namespace: BTreeMap<Namespace, Vec<PendingProbe>> = BTreeMap::new();
     for mut query in repeatable {

@@ -11,6 +11,7 @@ mod migration;
 mod permissions;
 mod poolers;
 mod recipients;
+mod shared_passwords;
 
 use std::collections::{BTreeSet, HashSet};
 use std::time::Duration;

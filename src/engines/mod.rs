@@ -38,7 +38,7 @@ use crate::plan::Operation;
 pub use generic::hooks::{hook_argv, is_hook, remove_probe_hooks};
 pub use postgres::{pgbouncer, pgpool};
 pub use redact::redact;
-pub(crate) use redis::{has_withheld_password, runs_sentinel};
+pub(crate) use redis::{has_withheld_password, password_probe, runs_sentinel};
 
 /// All engines, in the order of recognition. `generic` accepts every workload and is last.
 pub const ENGINES: &[&Engine] = &[

@@ -39,6 +39,9 @@ impl<'a> Script<'a> {
     /// Takes the place of an optional part that has taken too long.
     pub const CUT_OFF: &'static str = "== cut off\n";
 
+    /// The variable with a password from another member of the same StatefulSet.
+    pub(crate) const SHARED_PASSWORD: &'static str = "shared_password";
+
     /// The answer of a probe without its unfinished optional part; `None` if that has not begun.
     pub fn cut_off(stdout: &str) -> Option<Answer> {
         let (complete, _) = stdout.split_once(Self::OPTIONAL_PART)?;
@@ -71,12 +74,12 @@ impl<'a> Script<'a> {
     }
 
     /// Whether it reads a variable that may be unset.
-    pub(super) fn uses(&self, variable: &str) -> bool {
+    pub(crate) fn uses(&self, variable: &str) -> bool {
         self.text.contains(&format!("${{{variable}-}}"))
     }
 
     /// The command of this script, with a variable that is set first.
-    pub(super) fn with_variable(&self, variable: &str, value: &str) -> Vec<String> {
+    pub(crate) fn with_variable(&self, variable: &str, value: &str) -> Vec<String> {
         let value = value.replace('\'', r"'\''");
         let mut argv = Self::argv(&format!("{variable}='{value}'\n{}", self.text), &[]);
         argv.extend_from_slice(self.arguments);

@@ -81,6 +81,45 @@ fn a_switchover_during_a_rewrite_of_the_aof_loses_no_key() {
     }
 }
 
+/// As in the chart of the Valkey project, an init container writes the configuration at each start.
+const HASHED_PASSWORD: [(&str, &str); 4] = [
+    ("keeps-role: \"true\"", "keeps-role: \"false\""),
+    (
+        "command: [sh, /scripts/start.sh]",
+        "command: [redis-server, /data/redis.conf]",
+    ),
+    ("name: REDIS_PASSWORD", "name: UNUSED"),
+    (
+        "      containers:",
+        r#"      initContainers:
+      - name: configure
+        image: docker.io/library/redis:7
+        env: [{name: SECRET, valueFrom: {secretKeyRef: {name: redis, key: password}}}]
+        resources: {requests: {cpu: 20m, memory: 32Mi}}
+        volumeMounts: [{name: data, mountPath: /data}]
+        command:
+        - bash
+        - -ec
+        - |
+          echo "user default on #`printf %s $SECRET | sha256sum | head -c 64` ~* &* +@all" >acl
+          exec >redis.conf
+          printf '%s\n' 'aclfile /data/acl' 'appendonly yes' 'repl-diskless-sync-delay 0'
+          [ $HOSTNAME != redis-0 ] || exit 0
+          printf '%s\n' 'replicaof redis-0.redis 6379' "masterauth $SECRET"
+      containers:"#,
+    ),
+];
+
+#[test]
+fn a_master_with_only_a_hash_gets_the_password_of_its_replica() {
+    let namespace = Namespace::new("redis-hashed");
+    let oracle = start(&namespace, &HASHED_PASSWORD);
+    namespace.switch_over("redis", Method::Exchange);
+    oracle.assert_same("an exchange");
+    namespace.job("restart redis");
+    oracle.assert_same("a restart");
+}
+
 #[test]
 fn every_job_works_without_the_command_config() {
     let namespace = Namespace::new("redis-hardened");

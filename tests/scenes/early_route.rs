@@ -131,6 +131,30 @@ fn the_route_is_closed_if_the_server_crashes_or_its_probe_is_overdue() {
 }
 
 #[test]
+fn the_reported_pause_includes_a_second_one() {
+    let scene = with_slow_probe();
+    let running = start_until(&scene, &EXCHANGE, IS_OPEN);
+    let states = scene.object("pods/db-0")["status"]["containerStatuses"].clone();
+    let crashed = json!([{"name": "postgres", "state": {"terminated": {"exitCode": 0}}}]);
+    scene.patch(
+        "pods/db-0",
+        json!({"status": {"containerStatuses": crashed}}),
+    );
+    running.wait_for_text("db-0 is not ready");
+    std::thread::sleep(std::time::Duration::from_secs(10));
+    scene.patch(
+        "pods/db-0",
+        json!({"status": {"containerStatuses": states}}),
+    );
+    pass_probe(&scene);
+
+    let done = running.wait().expect_exit(0);
+    let (_, rest) = done.stdout.split_once("paused for at most ").unwrap();
+    let seconds: f64 = rest.split(' ').next().unwrap().parse().unwrap();
+    assert!(seconds >= 10.0, "{done:?}");
+}
+
+#[test]
 fn without_the_permission_clients_wait_for_the_probe() {
     let scene = with_slow_probe();
     scene.forbid("patch services");

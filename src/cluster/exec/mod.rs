@@ -1,6 +1,7 @@
 //! Runs commands in containers, with limits for time and output. Scripts are sent on the standard
 //! input (`model/script.rs`).
 
+mod passwords;
 mod shell;
 
 use std::cell::Cell;
@@ -14,6 +15,7 @@ use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWriteExt, BufRead
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
+pub(super) use passwords::SharedPasswords;
 pub(super) use shell::IdleShells;
 
 use super::{Cluster, ClusterError, Stopwatch, Traffic};
@@ -349,12 +351,13 @@ impl Cluster {
         timeout: Option<Duration>,
         reads_stdin: bool,
     ) -> Result<RunningCommand, ExecError> {
-        let script = Script::of(&command.argv).map(|script| script.input(reads_stdin));
-        let mut argv = if script.is_some() {
-            Script::command()
-        } else {
-            command.argv.clone()
-        };
+        let mut argv = self
+            .passwords
+            .add_to(&command.argv, command.namespace, &command.pod);
+        let script = Script::of(&argv).map(|script| script.input(reads_stdin));
+        if script.is_some() {
+            argv = Script::command();
+        }
         if let Some(timeout) =
             timeout.filter(|_| argv.first().is_some_and(|program| program == "sh"))
         {

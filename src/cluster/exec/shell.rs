@@ -126,6 +126,13 @@ impl Cluster {
         probe: &Probe,
         timeout: Duration,
     ) -> Result<Answer, Obstacle> {
+        let probe = &Probe {
+            id: probe.id,
+            container: probe.container.clone(),
+            argv: self
+                .passwords
+                .add_to(&probe.argv, &pod.meta.namespace, &pod.name()),
+        };
         let Some(script) = Script::of(&probe.argv) else {
             return self
                 .probe(&pod.meta.namespace, &pod.name(), probe, timeout)

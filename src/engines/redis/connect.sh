@@ -73,9 +73,15 @@ find_login() {
   account=$(env_or_file REDIS_USERNAME VALKEY_USERNAME REDIS_USER VALKEY_USER)
   if [ -n "$account" ] && try_login "$account" "$password"; then return; fi
   secret=$(configured requirepass) || true
-  # The chart of the Valkey project has only hashes for its users, but its replicas log in to their master as the same user.
-  case $secret$(configured masteruser primaryuser) in '' | default) secret=${secret:-$(configured masterauth primaryauth || true)} ;; esac
   if try_login '' "$secret"; then return; fi
+  # The chart of the Valkey project has only hashes for its users, but its replicas log in to their master as the same user. The master
+  # gets that password from one of them: see `collect/shared_passwords.rs`.
+  case $secret$(configured masteruser primaryuser) in '' | default) secret=${secret:-$(configured masterauth primaryauth || true)} ;; esac
+  if try_login '' "$secret"; then
+    if [ "$secret" != "${shared_password-}" ]; then echo 'only replicas have the password' >&2; fi
+    return
+  fi
+  if try_login '' "${shared_password-}"; then return; fi
   account=$(print_administrator)
   if try_login "${account%% *}" "${account#* }"; then return; fi
   # The error of the next command distinguishes a rejected password from a missing one.

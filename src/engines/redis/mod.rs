@@ -37,7 +37,7 @@ use crate::engine::{
     RemovalMethod, Restart, Resync,
 };
 use crate::model::DumpMethod;
-pub(crate) use probe::has_withheld_password;
+pub(crate) use probe::{has_withheld_password, password_probe};
 pub(crate) use recognise::runs_sentinel;
 
 /// The beginning of every script that connects to a server or a sentinel.

@@ -57,3 +57,19 @@ pub(crate) fn has_withheld_password(output: &ProbeOutput) -> bool {
         Answer::Failed(_) => false,
     }
 }
+
+/// The probe that prints the password of a replica, if its answer shows that its master may lack
+/// that; see `find_login`.
+pub(crate) fn password_probe(output: &ProbeOutput, container: &ContainerName) -> Option<Probe> {
+    let Answer::Ended { stderr, .. } = &output.answer else {
+        return None;
+    };
+    if output.id != ID || !stderr.contains("only replicas have the password") {
+        return None;
+    }
+    Some(Probe {
+        id: "redis-password",
+        container: container.clone(),
+        argv: probe_argv(&[CLIENT, r#"printf %s "$password""#].concat(), &["server"]),
+    })
+}

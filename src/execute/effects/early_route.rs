@@ -10,8 +10,8 @@ use serde_json::{Value, json};
 use super::{StageProgress, statefulset};
 use crate::cluster::{Api, Cluster, ClusterError, RequestMode, Stored};
 use crate::engine::clients;
-use crate::model::EARLY_ROUTE_ANNOTATION;
-use crate::phrase::text;
+use crate::model::{Answer, EARLY_ROUTE_ANNOTATION};
+use crate::phrase::{Quote, text};
 use crate::plan::{EarlyRoute, Plan, RouteStage};
 
 const EXEC_TIMEOUT: Duration = Duration::from_secs(5);
@@ -87,6 +87,12 @@ impl Router<'_> {
             .cluster
             .exec(namespace, member, &probe, EXEC_TIMEOUT)
             .await;
+        if let Answer::Failed(why) = &answer {
+            return Ok(StageProgress::Waiting(text!(
+                "the ports of {member} are unknown: {}",
+                Quote::new(why)
+            )));
+        }
         Ok(
             match ports
                 .iter()
@@ -136,9 +142,12 @@ impl Router<'_> {
                 return Ok(StageProgress::Waiting(why));
             }
             Readiness::Ready => {}
-            Readiness::NotReady(why) => self.cluster.warn(format!(
-                "writes paused a second time, because {member} was not ready: {why}"
-            )),
+            Readiness::NotReady(why) => {
+                self.cluster.note_second_pause();
+                self.cluster.warn(format!(
+                    "writes paused a second time, because {member} was not ready: {why}"
+                ));
+            }
         }
         self.restore(&published).await?;
         Ok(StageProgress::Done)
