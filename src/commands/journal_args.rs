@@ -179,7 +179,8 @@ pub(super) fn with_last_resort(
         && planner::way_back(run, plan.id.clone(), plan.made_at).is_some()
     {
         return failure.hint(text!(
-            "if the run cannot continue, start {primary} with its old volumes: {}",
+            "if the run cannot continue, start {primary} with its old volumes, WITHOUT what it \
+             has written since: {}",
             command("undo --volume old", workload, location)
         ));
     }

@@ -273,7 +273,7 @@ fn nodes_with_other_names_than_their_pods_are_matched_by_the_name_they_report() 
         topology
             .cluster
             .as_ref()
-            .is_some_and(|text| text.ends_with("3 nodes (2 of other StatefulSets), 12 shards"))
+            .is_some_and(|text| text.ends_with("3 nodes (2 of other workloads), 12 shards"))
     );
     assert_eq!(without_pod(&topology), None);
 }

@@ -285,7 +285,7 @@ fn summary(
         let elsewhere = if elsewhere == 0 {
             String::new()
         } else {
-            format!(" ({elsewhere} of other StatefulSets)")
+            format!(" ({elsewhere} of other workloads)")
         };
         parts.push(format!("{}{elsewhere}", count(rows.len(), "node")));
     }

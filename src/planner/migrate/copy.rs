@@ -15,7 +15,7 @@ use crate::plan::{
     Relocation, RelocationNode, Reversal, SetHas, Stage, Step, Timeout, Undo, UndoRules, When,
 };
 use crate::planner::hold;
-use crate::planner::{Situation, reconnect};
+use crate::planner::{Situation, outage_note, reconnect};
 
 /// Timeout of a stage that only sends API requests.
 pub(super) const API_STAGE_TIMEOUT: Timeout = Timeout::seconds(60);
@@ -35,13 +35,15 @@ pub(super) fn plan_copy(
     request: &Migrate,
 ) -> MoveSteps {
     let relocation = build_relocation(situation, member, target, request);
+    let pod = &member.row.pod;
+    let outage = outage_note(situation, pod)
+        .unwrap_or_else(|| format!("only {pod} goes down, for the last copy and its restart"));
 
     MoveSteps {
         to: Some(target.name()),
         summary: format!(
-            "only {} goes down, for the last copy and its restart; undone if it is not scheduled \
-             on {} within {} s",
-            member.row.pod, target.meta.name, request.copy.max_downtime_seconds
+            "{outage}; undone if it is not scheduled on {} within {} s",
+            target.meta.name, request.copy.max_downtime_seconds
         ),
         retained_notes: retained_notes(situation, &relocation),
         notes: notes(situation, member, &relocation),

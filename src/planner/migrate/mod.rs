@@ -384,10 +384,7 @@ fn stays_cordoned_note(member: &MemberVolumes<'_>) -> Option<Text> {
     if member.stays {
         return None;
     }
-    Some(text!(
-        "{source} stays cordoned: run {} to make it schedulable again",
-        uncordon
-    ))
+    Some(text!("{source} stays cordoned until you run {}", uncordon))
 }
 
 /// Notes on a member that returns with its own data.
@@ -407,15 +404,14 @@ fn eviction_notes(
         .filter(|volume| volume.kind == EphemeralKind::EmptyDir)
         .map(|volume| {
             text!(
-                "the data of {pod_name} in emptyDir {} is deleted with the pod",
+                "the data in emptyDir {} is deleted with the pod",
                 volume.name
             )
         });
     let mut notes: Vec<Text> = empty_dirs
         .chain(situation.restart_note())
         .chain(of_engine)
-        .chain(super::outage_note(situation, &member.row.pod).map(Text::from))
-        .chain(super::redundancy_note(situation, &member.row.pod))
+        .chain(super::redundancy_note(situation, pod_name))
         .collect();
     if situation.workload.when_scaled == ClaimPolicy::Delete {
         notes

@@ -8,7 +8,7 @@ use super::{
 use crate::model::Node;
 use crate::phrase::{Text, list};
 use crate::plan::{self, AppliedWhen, Check, Effect, Outage, SetHas, Step, Timeout, Undo, When};
-use crate::planner::{Situation, reconnect};
+use crate::planner::{Situation, outage_note, reconnect};
 
 /// Timeout for a driver to detach and attach volumes, in seconds.
 const ATTACH_SECONDS: u64 = 600;
@@ -61,12 +61,15 @@ pub(super) fn plan_reattach(
     notes.extend(stays_cordoned_note(member));
     notes.extend(restart_notes(situation, member));
 
+    let outage = outage_note(situation, pod_name).unwrap_or_else(|| {
+        format!(
+            "only {pod_name} goes down, for its restart and while its volumes are detached from \
+             {source} and attached to the new node"
+        )
+    });
     MoveSteps {
         to: sole_candidate.map(Node::name),
-        summary: format!(
-            "only {pod_name} goes down, for its restart and while its volumes are detached from \
-             {source} and attached to the new node; nothing is copied"
-        ),
+        summary: format!("{outage}; nothing is copied"),
         retained_notes: Vec::new(),
         notes,
         confirmations: Vec::new(),

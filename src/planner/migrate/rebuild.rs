@@ -654,8 +654,6 @@ fn notes(
         notes.push(text!(
             "settings that only {pod} has on its volume, such as a replication delay, are not kept"
         ));
-        notes
-            .push("the taint only keeps new pods off a node; running pods are not affected".into());
         notes.extend(stays_cordoned_note(member));
 
         // The engine would describe a member that returns with its old data and its delay.

@@ -18,9 +18,7 @@ pub(super) fn check_fixed_roles(situation: &Situation<'_>) -> Option<Objection> 
         return None;
     };
     let RoleVariable { set, name } = variable;
-    Some(Rule::RoleKept.permanent(format!(
-        "the template of statefulset/{set} sets the role at every start (variable {name})"
-    )))
+    Some(Rule::RoleKept.permanent(format!("{name} in statefulset/{set} sets the role")))
 }
 
 /// The member that starts as the primary if the templates set the roles.
