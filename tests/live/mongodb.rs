@@ -34,11 +34,10 @@ impl ReplicaSet {
                 "",
             );
         }
-        let mut set = Self {
+        let set = Self {
             namespace: Namespace::new(&format!("mongo-{test}")),
             shell,
         };
-        set.namespace.probe_timeout = Some("--probe-timeout=30s");
         set.namespace.start(&manifest, "mongo", 3);
         set.until_healthy(3);
         let uri = "mongodb://root:not-a-secret@mongo-0.mongo,mongo-1.mongo,mongo-2.mongo/\
@@ -281,8 +280,7 @@ fn priorities_hidden_members_and_arbiters_of_mongodb_are_respected() {
 #[test]
 fn an_only_member_with_the_address_of_an_earlier_pod_is_reconfigured() {
     load_image("mongodb:8.0");
-    let mut namespace = Namespace::new("mongo-address");
-    namespace.probe_timeout = Some("--probe-timeout=30s");
+    let namespace = Namespace::new("mongo-address");
     let changes = [
         ("replicas: 3", "replicas: 1"),
         (r#"["mongo-1.mongo:27017", "mongo-2.mongo:27017"]"#, "[]"),

@@ -2,9 +2,7 @@
 //! back to a healthy database.
 
 use crate::failover::{freeze, thaw};
-use crate::support::{
-    Database, MARIADB, POSTGRES, REDIS, codes, finding, run, short,
-};
+use crate::support::{Database, MARIADB, POSTGRES, REDIS, codes, finding, run, short};
 
 const FAILOVER: &str = "promote SET --failover --accept-loss any --allow data-loss";
 const UNCORDON: &str = "uncordon node-1 node-2 node-3";

@@ -97,6 +97,7 @@ restore_command = 'cp $PWD/archive/%f %p'
 listen_addresses = ''
 unix_socket_directories = '$PWD/restored'
 hot_standby = off
+max_prepared_transactions = 5
 fsync = off
 shared_buffers = 8MB
 END
