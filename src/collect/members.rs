@@ -176,7 +176,7 @@ async fn probe_selected(
     progress(&format!("querying {}", describe_targets(&queries, &nodes)));
     let (usage, probes) = tokio::join!(
         read_usage(cluster, request, nodes),
-        run_probes(cluster, request, queries)
+        run_probes(cluster, request, &snapshot.workloads, queries)
     );
     snapshot.merge(usage);
     snapshot.merge(probes);
@@ -272,7 +272,13 @@ pub(super) async fn probe_databases(
     request: &ReadRequest,
     snapshot: &Snapshot,
 ) -> Snapshot {
-    run_probes(cluster, request, pending_probes(snapshot, request)).await
+    run_probes(
+        cluster,
+        request,
+        &snapshot.workloads,
+        pending_probes(snapshot, request),
+    )
+    .await
 }
 
 /// Sends the queries. Those without credentials are repeated with the password of another member.
@@ -281,6 +287,7 @@ pub(super) async fn probe_databases(
 async fn run_probes(
     cluster: &Cluster,
     request: &ReadRequest,
+    sets: &[Workload],
     queries: Vec<PendingProbe>,
 ) -> Snapshot {
     let kind = RecipientKind::Sentinels;
@@ -297,6 +304,7 @@ async fn run_probes(
 
     let lacking = Box::pin(shared_passwords::share(
         cluster,
+        sets,
         &repeatable,
         &snapshot.probes,
     ))

@@ -8,14 +8,18 @@ use futures_util::future::join_all;
 use super::members::PendingProbe;
 use crate::cluster::Cluster;
 use crate::engines;
-use crate::model::{Answer, Obstacle, ProbeOutput, Uid};
+use crate::model::{Answer, Obstacle, ProbeOutput, Workload};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// A run keeps one replica down, and `resume` must still find the password in another.
+const MIN_MEMBERS: u32 = 3;
 
 /// Reads the password from one such replica of each StatefulSet, also if no member lacks it now: a
 /// promotion takes it from the candidate. Returns the queries that can succeed with it.
 pub(super) async fn share(
     cluster: &Cluster,
+    sets: &[Workload],
     queries: &[PendingProbe],
     outputs: &[ProbeOutput],
 ) -> Vec<PendingProbe> {
@@ -25,10 +29,13 @@ pub(super) async fn share(
         let Some(output) = outputs.iter().find(|output| query.has_output(output)) else {
             continue;
         };
+        let Some(set) = owner(query, sets).filter(|set| set.replicas >= MIN_MEMBERS) else {
+            continue;
+        };
         if let Some(probe) = engines::password_probe(output, &query.probe.container) {
-            sources.insert(owner(query), (output, probe));
+            sources.insert(&set.meta.uid, (output, probe));
         } else if matches!(output.obstacle, Some(Obstacle::NoCredentials(_))) {
-            lacking.push(query.clone());
+            lacking.push((&set.meta.uid, query));
         }
     }
 
@@ -45,10 +52,14 @@ pub(super) async fn share(
         }
     }))
     .await;
-    lacking.retain(|query| sources.contains_key(&owner(query)));
+    lacking.retain(|(set, _)| sources.contains_key(set));
     lacking
+        .into_iter()
+        .map(|(_, query)| query.clone())
+        .collect()
 }
 
-fn owner(query: &PendingProbe) -> Option<Uid> {
-    Some(query.pod.meta.controller()?.uid.clone())
+fn owner<'s>(query: &PendingProbe, sets: &'s [Workload]) -> Option<&'s Workload> {
+    let controller = query.pod.meta.controller()?;
+    sets.iter().find(|set| set.meta.uid == controller.uid)
 }

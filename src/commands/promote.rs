@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use std::mem::discriminant;
 use std::time::Duration;
 
+use itertools::Itertools;
+
 use super::Context;
 use super::change::{Change, accept, not_confirmed, run_id, warn_foreign};
 use super::journal_args::journal_failure;
@@ -18,7 +20,9 @@ use crate::engine::{AcceptedLoss, SwitchoverPath};
 use crate::execute::effects::network_policies;
 use crate::execute::preflight;
 use crate::failure::{Failure, FailureKind};
-use crate::model::{NodeName, Overrides, PodName, Snapshot, Workload, WorkloadName, parse_ordinal};
+use crate::model::{
+    NodeName, Overrides, PodName, Rule, Snapshot, Workload, WorkloadName, parse_ordinal,
+};
 use crate::phrase::{Text, kubectl, text};
 use crate::plan::{Effect, Goal, Plan, Step, Timeout, WorkloadRef};
 use crate::planner::{
@@ -678,8 +682,17 @@ fn no_candidate_refusal(situation: &Situation<'_>, found: &[Candidate]) -> Refus
         shown.extend(found);
     }
 
+    // Candidates that fail for the same reasons would repeat a whole paragraph with their name.
+    let distinct = shown.into_iter().unique_by(|candidate| {
+        let objections = candidate.objections.iter();
+        objections
+            .filter(|objection| objection.rule != Rule::OwnPod || objection.fix.is_some())
+            .map(|objection| objection.reason.clone())
+            .collect::<Vec<_>>()
+    });
+
     let mut objections = Vec::new();
-    for objection in shown.iter().flat_map(|candidate| &candidate.objections) {
+    for objection in distinct.flat_map(|candidate| &candidate.objections) {
         if !objections.contains(objection) {
             objections.push(objection.clone());
         }

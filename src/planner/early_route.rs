@@ -33,10 +33,15 @@ pub(super) fn estimate(situation: &Situation<'_>, member: &PodName) -> String {
     if situation.is_primary(member)
         && let Some(route) = find(situation, member)
     {
+        let replicas = if situation.is_alone() {
+            ""
+        } else {
+            " (replicas follow later)"
+        };
         return format!(
-            "{last_start}; {} will not wait for its probe ({} s)",
-            route.service_names(),
-            delay_seconds(situation, member)
+            "{last_start}; up to {} s less via {}{replicas}",
+            delay_seconds(situation, member),
+            route.service_names()
         );
     }
     last_start

@@ -140,7 +140,7 @@ fn title(plan: &Plan, part: Part) -> Option<String> {
             },
             Part::During,
         ) => {
-            format!("stop both members, and start {primary} on the other volumes")
+            format!("stop both, and start {primary} on the other volumes")
         }
         (Goal::Exchange { primary, .. }, Part::During) => {
             format!("fence and stop both, and start {primary} on the other volumes")
@@ -154,7 +154,7 @@ fn title(plan: &Plan, part: Part) -> Option<String> {
             },
             Part::Before,
         ) if has_new_volumes => {
-            format!("create new volumes, and copy the data while {pod} runs")
+            format!("copy the data to new volumes while {pod} runs")
         }
         (
             Goal::Migrate {
@@ -162,7 +162,7 @@ fn title(plan: &Plan, part: Part) -> Option<String> {
             },
             Part::During,
         ) if has_new_volumes => {
-            format!("stop {pod}, copy the last changes, and start it on the copy")
+            format!("stop {pod}, copy the last changes, and start it")
         }
         (
             Goal::Migrate {

@@ -3,8 +3,8 @@
 
 use crate::migrate::migrate_member;
 use crate::support::{
-    Dialect, Job, MAY_CRASH, Method, Namespace, Oracle, Single, TWO_MEMBERS, edited, eventually,
-    proves, workload,
+    Dialect, Job, MAY_CRASH, Method, Namespace, Oracle, Running, Single, TWO_MEMBERS, edited,
+    eventually, proves, workload,
 };
 
 const WITHOUT_CONFIG: (&str, &str) = (
@@ -113,9 +113,14 @@ const HASHED_PASSWORD: [(&str, &str); 4] = [
 #[test]
 fn a_master_with_only_a_hash_gets_the_password_of_its_replica() {
     let namespace = Namespace::new("redis-hashed");
-    let oracle = start(&namespace, &HASHED_PASSWORD);
-    namespace.switch_over("redis", Method::Exchange);
-    oracle.assert_same("an exchange");
+    namespace.start(&edited(&workload("redis"), &HASHED_PASSWORD), "redis", 3);
+    let oracle = Oracle::begin(&namespace, Dialect::REDIS, "redis-rw");
+    let promote = ["promote", "redis-1", "--yes"];
+    let mut running = Running::begin_until(&namespace, &promote, "the volumes of redis-1: done");
+    running.try_signal("-KILL");
+    namespace.record(&running.end().stderr);
+    namespace.job("resume redis");
+    oracle.assert_same("an exchange that is resumed while both members are down");
     namespace.job("restart redis");
     oracle.assert_same("a restart");
 }

@@ -134,18 +134,9 @@ fn the_route_is_closed_if_the_server_crashes_or_its_probe_is_overdue() {
 fn the_reported_pause_includes_a_second_one() {
     let scene = with_slow_probe();
     let running = start_until(&scene, &EXCHANGE, IS_OPEN);
-    let states = scene.object("pods/db-0")["status"]["containerStatuses"].clone();
-    let crashed = json!([{"name": "postgres", "state": {"terminated": {"exitCode": 0}}}]);
-    scene.patch(
-        "pods/db-0",
-        json!({"status": {"containerStatuses": crashed}}),
-    );
-    running.wait_for_text("db-0 is not ready");
+    scene.patch(SERVICE, json!({"spec": {"publishNotReadyAddresses": null}}));
+    running.wait_for_text("wait for db-0 to be ready");
     std::thread::sleep(std::time::Duration::from_secs(10));
-    scene.patch(
-        "pods/db-0",
-        json!({"status": {"containerStatuses": states}}),
-    );
     pass_probe(&scene);
 
     let done = running.wait().expect_exit(0);
@@ -216,7 +207,7 @@ fn the_plan_estimates_the_pause_from_the_last_start() {
         ["restart", "db-0", "--dry-run"],
     ] {
         let shown = scene.run(&command).expect_exit(0);
-        let estimate = "(34 s at its last start); service/db-rw will not wait for its probe (30 s)";
+        let estimate = "(34 s at its last start); up to 30 s less via service/db-rw";
         assert!(shown.contains(estimate), "{shown:?}");
     }
 }

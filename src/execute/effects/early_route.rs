@@ -50,7 +50,7 @@ impl Router<'_> {
             RouteStage::Await => return self.await_server(now).await,
             RouteStage::Open => self.open(now).await?,
             RouteStage::Close => return self.close(now).await,
-            RouteStage::Cancel => self.restore(&self.published().await?).await?,
+            RouteStage::Cancel => self.restore().await?,
         }
         Ok(StageProgress::Done)
     }
@@ -121,7 +121,7 @@ impl Router<'_> {
             // journal from changing the Service of another workload.
             let selected = pods.iter().filter(|pod| selects(service, pod));
             let is_exclusive = selected.map(Stored::uid).eq([own.uid()]);
-            if is_exclusive && service.json()["spec"]["publishNotReadyAddresses"] != true {
+            if is_exclusive && !is_publishing(service) {
                 self.services()
                     .patch_unchanged(service, self.publication())
                     .await?;
@@ -132,24 +132,26 @@ impl Router<'_> {
 
     async fn close(&self, now: Timestamp) -> Result<StageProgress, ClusterError> {
         let member = &self.route.member;
-        let published = self.published().await?;
-        if published.is_empty() {
-            return Ok(StageProgress::Done);
-        }
-        match self.readiness(now).await? {
-            Readiness::Unprobed(_) => {
+        let services = self.planned().await?;
+        let is_open = services.iter().any(is_publishing);
+
+        // The previous step has waited until the Services had the pod.
+        let second_pause = match self.readiness(now).await? {
+            Readiness::Unprobed(_) if is_open => {
                 let why = text!("writes work; the probe of {member} has not passed yet");
                 return Ok(StageProgress::Waiting(why));
             }
-            Readiness::Ready => {}
-            Readiness::NotReady(why) => {
-                self.cluster.note_second_pause();
-                self.cluster.warn(format!(
-                    "writes paused a second time, because {member} was not ready: {why}"
-                ));
-            }
+            Readiness::Unprobed(_) => Some("no Service publishes it any more"),
+            Readiness::NotReady(why) => Some(why),
+            Readiness::Ready => None,
+        };
+        if let Some(why) = second_pause {
+            self.cluster.note_second_pause();
+            self.cluster.warn(format!(
+                "writes paused a second time, because {member} was not ready: {why}"
+            ));
         }
-        self.restore(&published).await?;
+        self.restore().await?;
         Ok(StageProgress::Done)
     }
 
@@ -160,8 +162,8 @@ impl Router<'_> {
         })
     }
 
-    async fn restore(&self, published: &[Stored<Service>]) -> Result<(), ClusterError> {
-        for service in published {
+    async fn restore(&self) -> Result<(), ClusterError> {
+        for service in self.published().await? {
             let patch = json!({
                 "metadata": {"uid": service.uid(), "annotations": {EARLY_ROUTE_ANNOTATION: null}},
                 "spec": {"publishNotReadyAddresses": null},
@@ -283,6 +285,10 @@ fn patience_seconds(probe: &Probe) -> i64 {
     let period = probe.period_seconds.unwrap_or(DEFAULT_PERIOD_SECONDS);
     let runs = DEFAULT_FAILURE_THRESHOLD.max(probe.success_threshold.unwrap_or(1));
     i64::from(delay) + i64::from(period) * i64::from(runs) + REPORT_SECONDS
+}
+
+fn is_publishing(service: &Stored<Service>) -> bool {
+    service.json()["spec"]["publishNotReadyAddresses"] == true
 }
 
 fn selects(service: &Service, pod: &Stored<Pod>) -> bool {

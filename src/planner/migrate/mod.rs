@@ -28,7 +28,7 @@ use super::objections::node_off_unconfirmed;
 use super::promote::pod_fence;
 use super::{Refusal, START_SECONDS, START_TIMEOUT, Situation};
 use crate::model::{ClaimPolicy, EphemeralKind, Node, NodeName, Overrides, PodName, Role, Rule};
-use crate::phrase::{Text, kubectl, text};
+use crate::phrase::{Text, kubectl, list, text};
 pub use crate::plan::Strategy;
 use crate::plan::{
     AppliedWhen, Check, Confirmation, CopyOptions, Effect, Goal, MemberIs, NodeIs, ObjectRef,
@@ -400,15 +400,16 @@ fn eviction_notes(
 ) -> Vec<Text> {
     let pod_name = &member.row.pod;
     let volumes = situation.workload.template.ephemeral_volumes.iter();
-    let empty_dirs = volumes
+    let empty_dirs: Vec<&str> = volumes
         .filter(|volume| volume.kind == EphemeralKind::EmptyDir)
-        .map(|volume| {
-            text!(
-                "the data in emptyDir {} is deleted with the pod",
-                volume.name
-            )
-        });
-    let mut notes: Vec<Text> = empty_dirs
+        .map(|volume| volume.name.as_str())
+        .collect();
+    let deleted = (!empty_dirs.is_empty()).then(|| {
+        let names = list(&empty_dirs);
+        text!("the data in emptyDir {names} is deleted with the pod")
+    });
+    let mut notes: Vec<Text> = deleted
+        .into_iter()
         .chain(situation.restart_note())
         .chain(of_engine)
         .chain(super::redundancy_note(situation, pod_name))

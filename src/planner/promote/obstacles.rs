@@ -28,7 +28,11 @@ pub(super) fn of_both_ways(
     let mut others = exchange::why_primary_stays(situation, primary, Some(candidate));
     others.extend(in_own_pod);
     others.extend(after_new_selectors(situation, primary, request));
-    let others = request.overrides.remaining(others);
+    let mut others = request.overrides.remaining(others);
+    // Nobody needs to mend the rest then.
+    if others.iter().any(Objection::is_final) {
+        others.retain(Objection::is_final);
+    }
 
     // A run that waits for the exchange must not stop because the other way is closed.
     let kind = found.iter().map(|objection| objection.kind).min();
