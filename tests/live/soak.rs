@@ -197,7 +197,12 @@ impl Soak<'_> {
         println!("$ {line}");
         let words: Vec<&str> = line.split(' ').chain(["--yes", "--timeout=200s"]).collect();
         let mut running = Running::begin_until(namespace, &words, "plan for ");
-        println!("! {fault:?} at {:?}", running.until_progress(progress));
+        let moment = if words[0] == "restart" {
+            running.until_share_of_restart(progress)
+        } else {
+            running.until_progress(progress)
+        };
+        println!("! {fault:?} at {}", moment.as_deref().unwrap_or("the end"));
 
         let mut policy = None;
         match fault {

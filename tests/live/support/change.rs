@@ -247,6 +247,27 @@ impl Running {
         None
     }
 
+    /// The same for a restart of three members, which prints only a line for each of them.
+    pub(crate) fn until_share_of_restart(&mut self, share: f64) -> Option<String> {
+        const SHORTEST_RESTART: Duration = Duration::from_secs(6);
+        let members = 3.0 * share;
+        while self.child.try_wait().expect("a child").is_none() {
+            let restarted: f64 = self
+                .output()
+                .matches("ready and in sync")
+                .map(|_| 1.0)
+                .sum();
+            if restarted >= members.floor() {
+                let delay = SHORTEST_RESTART.mul_f64(members.fract());
+                thread::sleep(delay);
+                let is_running = self.child.try_wait().expect("a child").is_none();
+                return is_running.then(|| format!("{delay:.1?} after {restarted} members"));
+            }
+            thread::sleep(Duration::from_millis(100));
+        }
+        None
+    }
+
     /// Waits for its end. Standard output and standard error are combined.
     #[track_caller]
     pub(crate) fn end(mut self) -> CommandResult {
