@@ -14,10 +14,17 @@ const LOADER: &str = r#"script= line=
 while IFS= read -r line && [ "$line" != "$0" ]; do script="$script$line
 "; done; [ "$line" = "$0" ] || exit"#;
 
+/// Sets `$limited` if `timeout` may end a script. An image may lack it, or have an old version with
+/// other arguments. As process 1, PostgreSQL inherits the programs of a killed script, takes their
+/// end for a crash of a backend, and restarts; its client has timeouts of its own.
+/// <https://www.postgresql.org/docs/17/runtime-config-error-handling.html#GUC-RESTART-AFTER-CRASH>
+const CAN_LIMIT: &str = r#"init= limited=; read -r init 2>/dev/null </proc/1/comm
+case $init in postgres | postmaster) ;; *) timeout 1 true 2>/dev/null && limited=yes ;; esac"#;
+
 /// Runs the script, and again for each line with a timeout. Without a working `timeout`, it could
 /// wait forever, so it ends after the first time.
-const REPEATER: &str = r#"limit=$2; timeout 1 true 2>/dev/null || limit=; while :; do
-script=$script ${limit:+timeout $limit} sh -c 'eval "unset script; $script"' "$0"
+const REPEATER: &str = r#"limit=$2; while :; do
+script=$script ${limited:+timeout $limit} sh -c 'eval "unset script; $script"' "$0"
 echo "$1$?"; echo "$1" >&2
 limit=$(timeout "$3" sh -c 'read -r limit && echo "$limit"' 2>/dev/null) || exit 0; done"#;
 
@@ -91,6 +98,12 @@ impl<'a> Script<'a> {
         Self::argv(&format!(r#"{LOADER}; eval "$script""#), &[])
     }
 
+    /// The start of a command that ends the rest of it after a timeout, where that is possible.
+    pub fn timeout_prefix(seconds: u64) -> Vec<String> {
+        let run = r#"limit=$1; shift; exec ${limited:+timeout $limit} "$@""#;
+        Self::argv(&format!("{CAN_LIMIT}; {run}"), &[&seconds.to_string()])
+    }
+
     /// Like [`Self::command`], but it runs the script again for each further line of its input,
     /// which has the next timeout in seconds. Each time, both streams end with `delimiter`, and the
     /// standard output then has the exit code. It ends after `idle_seconds` without input.
@@ -100,7 +113,7 @@ impl<'a> Script<'a> {
         idle_seconds: u64,
     ) -> Vec<String> {
         Self::argv(
-            &format!("{LOADER}; {REPEATER}"),
+            &format!("{LOADER}; {CAN_LIMIT}; {REPEATER}"),
             &[
                 delimiter,
                 &timeout_seconds.to_string(),

@@ -370,6 +370,36 @@ fn a_delayed_standby_is_repointed_and_not_awaited() {
     }
 }
 
+/// As process 1, a server restarts if it inherits a program that a signal has ended.
+#[test]
+fn a_query_that_times_out_crashes_no_server() {
+    let namespace = Namespace::new("db-timeout");
+    namespace.start(&manifest(&[TWO_MEMBERS]), "db", 2);
+    let hung = freeze(&namespace, "db-0", |name, _| name == "postgres");
+    for timeout in ["900ms", "5s"] {
+        namespace.try_job(&format!(
+            "promote db --failover --dry-run --probe-timeout {timeout}"
+        ));
+    }
+    eventually("no query is left in the standby", || {
+        let names = namespace
+            .exec("db-1", &["sh", "-c", "cat /proc/[0-9]*/comm"])
+            .stdout;
+        if names.starts_with("postgres") && !names.contains("psql") {
+            Ok(())
+        } else {
+            Err(names)
+        }
+    });
+    thaw(&hung);
+
+    for pod in ["db-0", "db-1"] {
+        assert_eq!(namespace.sql(pod, "SELECT 1").trim(), "1");
+        let log = run("kubectl", &["logs", pod, "-n", &namespace.name]).ok();
+        assert!(!log.contains("terminating any other active"), "{log}");
+    }
+}
+
 fn exhausted_connections_are_not_healthy(oracle: &Oracle<'_>) {
     oracle.sh(
         "for _ in {1..15}; do PGPASSWORD=$USER_PASSWORD background query db-rw -U store -c 'SELECT \

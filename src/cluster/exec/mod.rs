@@ -46,13 +46,6 @@ const MAX_READY_AGE: Duration = Duration::from_secs(10);
 /// locks.
 const MAX_VALUE_AGE: Duration = Duration::from_secs(20);
 
-/// Ends a command after a timeout if the image has `timeout` (old versions have other arguments,
-/// which the first call detects).
-const TIMEOUT_SCRIPT: &str = concat!(
-    r#"limit=$1; shift; if timeout 1 true 2>/dev/null; then exec timeout "$limit" "$@"; fi; "#,
-    r#"exec "$@""#
-);
-
 /// The messages with which the kubelet and containerd reject a command while its container
 /// restarts.
 const CONTAINER_STOPPED: [&str; 4] = [
@@ -361,11 +354,7 @@ impl Cluster {
         if let Some(timeout) =
             timeout.filter(|_| argv.first().is_some_and(|program| program == "sh"))
         {
-            let seconds = seconds_in_container(timeout).to_string();
-            argv.splice(
-                0..0,
-                ["sh", "-c", TIMEOUT_SCRIPT, "kubectl-stateful", &seconds].map(str::to_owned),
-            );
+            argv.splice(0..0, Script::timeout_prefix(seconds_in_container(timeout)));
         }
         let process = self
             .attach(command, &argv, reads_stdin || script.is_some())

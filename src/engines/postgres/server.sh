@@ -28,7 +28,7 @@ if [ -z "$password" ]; then
 fi
 container_password=${PGPASSWORD-}
 if [ -n "$password" ]; then export PGPASSWORD="$password"; fi
-named_user=$user user=${user:-postgres} login_database=postgres host=''
+named_user=$user user=${user:-postgres} login_database=postgres host='' psql_seconds=''
 loopback_ssl=prefer rejected_login='' rejection=''
 if [ "${first_login-}" = rejected ]; then rejected_login=$user:${PGPASSWORD-} rejection='password authentication failed'; fi
 is_password_rejected() { [ "$rejected_login" = "$user:${PGPASSWORD-}" ]; }
@@ -38,11 +38,11 @@ note_rejection() {
     rejected_login=$user:${PGPASSWORD-} rejection=$1 ;;
   esac
 }
-# Runs psql on $host, or else on the socket. No certificate is valid for the loopback address.
+# Runs psql on $host, or else on the socket, for at most $psql_seconds. No certificate is valid for the loopback address.
 login_psql() (
   if [ "$host" = 127.0.0.1 ]; then export PGSSLMODE="$loopback_ssl"; fi
   if is_password_rejected; then unset PGPASSWORD && export PGPASSFILE=/nonexistent; fi
-  PGDATABASE=$login_database exec psql -XAtqw ${host:+-h "$host"} -U "$user" "$@"
+  PGDATABASE=$login_database exec ${psql_seconds:+timeout "$psql_seconds"} psql -XAtqw ${host:+-h "$host"} -U "$user" "$@"
 )
 # Sets $unquoted to the first value in $1, without its quotes and escapes, and $unread to the rest.
 unquote() {

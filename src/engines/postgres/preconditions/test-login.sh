@@ -10,6 +10,8 @@ read_role 2>/dev/null || { require_login && read_role; } || exit
 connect_to_upstream() {
   (
     export RECEIVER_PASSWORD="$1"
+    # \connect of PostgreSQL 17 has no timeout, and the upstream server may hang.
+    if timeout 1 true 2>/dev/null; then psql_seconds=3; fi
     login_psql -v ON_ERROR_STOP=1 2>&1 <<'END'
 SELECT setting || CASE WHEN setting !~ '^postgres(ql)?://' THEN ' replication=true application_name=kubectl-stateful'
   ELSE CASE WHEN setting ~ '[?]' THEN '&' ELSE '?' END || 'replication=true&application_name=kubectl-stateful' END AS conninfo, sender_port
