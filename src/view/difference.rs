@@ -63,18 +63,18 @@ pub(super) fn differences(before: &Plan, now: &Plan, flags: &Flags) -> Vec<Diffe
         }
     }
     found.extend(diff_notes(before, now, flags));
-    let is_new = |one: &&Accepted| {
-        before
-            .accepted
-            .iter()
-            .all(|old| (old.rule, &old.about) != (one.rule, &one.about))
-    };
-    found.extend(
-        now.accepted
-            .iter()
-            .filter(is_new)
-            .map(|one| Difference::new(ChangeKind::New, one.to_string())),
-    );
+    for (kind, plan, other) in [
+        (ChangeKind::Gone, before, now),
+        (ChangeKind::New, now, before),
+    ] {
+        for one in &plan.accepted {
+            let is_same =
+                |accepted: &Accepted| accepted.rule == one.rule && accepted.about == one.about;
+            if !other.accepted.iter().any(is_same) {
+                found.push(Difference::new(kind, one.to_string()));
+            }
+        }
+    }
     found
 }
 
@@ -152,7 +152,10 @@ fn resource(kind: &str) -> &str {
 /// Compares the steps that have the same effect. `report_uid_changes` includes steps that differ
 /// only in uids.
 fn diff_steps(before: &Plan, now: &Plan, report_uid_changes: bool) -> Vec<Difference> {
-    let same = |one: &Step, other: &Step| one.effect.to_string() == other.effect.to_string();
+    // A plan may repeat an effect at its end, unless that is still applied.
+    let same = |one: &Step, other: &Step| {
+        one.when == other.when && one.effect.to_string() == other.effect.to_string()
+    };
     let mut found = Vec::new();
     for old in before.steps() {
         match now.steps().find(|new| same(old, new)) {
