@@ -165,7 +165,13 @@ impl Soak<'_> {
         self.run_with_fault(&line, fault, progress);
         namespace.recover(set);
         if namespace.replicas(set) == 2 {
-            namespace.job(&format!("scale-up {set} --replicas 3"));
+            // The old data of the member may be unable to catch up.
+            let mut line = format!("scale-up {set} --replicas 3");
+            let shown = namespace.try_job(&format!("{line} --dry-run"));
+            if shown.code == 4 && shown.stderr.contains("pass --delete-pvcs") {
+                line += " --delete-pvcs";
+            }
+            namespace.job(&line);
         }
         self.judge(Job::Planned, Some(fault), &line)
     }
