@@ -1015,7 +1015,6 @@ impl<'a> LiveCluster<'a> {
         waiter_checked.map_err(with_index)?;
         trigger_checked.map_err(with_index)?;
 
-        let is_pipe = engines::is_pipe(&trigger.operation, &waiter.operation);
         let waiter = self
             .command(&waiter.pod.name, &waiter.container, &waiter.operation)
             .await
@@ -1032,7 +1031,7 @@ impl<'a> LiveCluster<'a> {
         };
         let (waiter_outcome, trigger_outcome) = self
             .cluster
-            .exec_coordinated(&waiter, &trigger, is_pipe, before, COMMAND_TIMEOUT)
+            .exec_coordinated(&waiter, &trigger, before, COMMAND_TIMEOUT)
             .await;
         sent?;
 
@@ -1044,8 +1043,6 @@ impl<'a> LiveCluster<'a> {
             (Err(SendError::Refused(why)), Err(SendError::Refused(trigger_error))) => Err(
                 with_index(SendError::Refused(text!("{}; {}", trigger_error, why))),
             ),
-            // The waiter has given up only for lack of a value, so both can be repeated.
-            (Err(SendError::Refused(_)), Err(error)) if is_pipe => Err(with_index(error)),
             (Err(error), _) => Err(with_index(error)),
         }
     }

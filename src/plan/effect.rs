@@ -63,7 +63,6 @@ pub enum Effect {
     /// interruption short.
     Coordinate {
         /// The command that waits for the effect of the other one. It prints `ready` once it does.
-        /// If their operations form a pipe, it then reads the value of the other one.
         waiter: Process,
         /// The command that acts. It prints `ready`, and does nothing before it reads a line from
         /// stdin.

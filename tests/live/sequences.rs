@@ -2,10 +2,7 @@
 //! back to a healthy database.
 
 use crate::failover::{freeze, thaw};
-use crate::mysql;
-use crate::support::{
-    Database, MARIADB, MYSQL, POSTGRES, REDIS, Running, codes, eventually, finding, run, short,
-};
+use crate::support::{Database, MARIADB, POSTGRES, REDIS, codes, finding, run, short};
 
 const FAILOVER: &str = "promote SET --failover --accept-loss any --allow data-loss";
 const UNCORDON: &str = "uncordon node-1 node-2 node-3";
@@ -150,7 +147,7 @@ fn interrupted_runs_of_redis_have_a_way_out() {
 fn interrupted_switchovers_of_mariadb_have_a_way_out() {
     let db = Database::start(MARIADB, "switch");
     db.kill_at(
-        "promote maria --to 1 --wait-for-restart always",
+        "promote maria --to 1",
         "make maria-0 replicate from maria-1: done",
     );
     db.kubectl("delete pod maria-0");
@@ -161,7 +158,7 @@ fn interrupted_switchovers_of_mariadb_have_a_way_out() {
     );
 
     db.kill_at(
-        "promote maria --to 1 --wait-for-restart always",
+        "promote maria --to 1",
         "make maria-0 replicate from maria-1: done",
     );
     db.run("undo maria --abandon");
@@ -171,62 +168,6 @@ fn interrupted_switchovers_of_mariadb_have_a_way_out() {
         "maria-0"
     );
     member_returns_after_a_switchover(&db, 1);
-}
-
-#[test]
-fn a_fast_switchover_that_is_killed_between_fence_and_promotion_has_a_way_out() {
-    for (engine, family) in [(MARIADB, mysql::MARIADB), (MYSQL, mysql::MYSQL)] {
-        let db = Database::start(engine, "fast");
-        let table = "CREATE DATABASE gate; CREATE TABLE gate.gate (n int PRIMARY KEY)";
-        family.sql(&db.namespace, &db.pod(0), table);
-        let ways: [(&[&str], u32); 3] = [
-            (&["undo SET"], 0),
-            (&["undo SET --abandon", "promote SET --to 0"], 0),
-            (&["resume SET"], 1),
-        ];
-        for (lines, primary) in ways {
-            kill_during_fence(&db, family);
-            for line in lines {
-                db.run(line);
-            }
-            assert_eq!(db.assert_healthy(lines[0]), db.pod(primary));
-        }
-    }
-}
-
-/// A table lock delays the fence, whose command then continues without the plugin.
-fn kill_during_fence(db: &Database, family: mysql::Family) {
-    let primary = db.pod(0);
-    let first_row = |query: &str| {
-        eventually(query, || {
-            let rows = family.try_sql(&db.namespace, &primary, query);
-            let first = rows.stdout.lines().next().map(str::to_owned);
-            first.ok_or(rows.stderr)
-        })
-    };
-    let sessions = "SELECT id FROM information_schema.processlist WHERE info LIKE";
-
-    // The first step would refuse the lock.
-    let words = ["promote", &db.pod(1), "--yes"];
-    let running = Running::begin_until(&db.namespace, &words, "as its replica: done");
-    running.signal("-STOP");
-    db.sh(
-        &primary,
-        "MYSQL_PWD=not-a-secret mysql -u root -e 'LOCK TABLES gate.gate WRITE; DO SLEEP(99)' \
-         >/dev/null 2>&1 &",
-    );
-    let lock = first_row(&format!("{sessions} 'DO SLEEP%'"));
-    running.signal("-CONT");
-    first_row(&format!("{sessions} 'SET %read_only = ON'"));
-    drop(running);
-
-    // The fence may disconnect this session too.
-    family.try_sql(&db.namespace, &primary, &format!("KILL {lock}"));
-    first_row("SELECT 1 FROM DUAL WHERE @@read_only");
-    assert_eq!(
-        family.sql(&db.namespace, &db.pod(1), "SELECT @@read_only"),
-        "1"
-    );
 }
 
 fn manifest_is_applied_during_a_switchover(db: &Database) {

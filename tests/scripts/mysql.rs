@@ -641,87 +641,29 @@ fn unreplicated_transactions_of_mariadb_are_counted_and_kept() {
     failover_with_data_loss(&MARIADB);
 }
 
-/// Runs only the command in the old primary, as if the plugin were killed before its result.
-fn demote_alone(set: &StatefulSet, effect: &Effect) {
-    let Effect::Coordinate { trigger, .. } = effect else {
-        panic!("{effect} is not the fast path");
-    };
-    let argv = argv(&trigger.operation);
-    let mut running = set.pods[0].spawn(&argv, COMMAND_TIMEOUT_SECONDS);
-    assert!(running.wait_until_ready());
-    result(&argv, running.finish("act\n")).unwrap();
-    try_sql(set, 0, "INSERT INTO shop.written VALUES (9)").unwrap_err();
-}
-
 #[test]
-fn the_fast_path_can_be_undone_or_repeated_and_survives_a_restart_of_the_old_primary() {
-    for fixture in [&MYSQL, &MARIADB] {
-        let mut set = start_with_data(fixture);
-        let promotion = set.plan_switchover(0, 1, SwitchoverPath::Auto);
-        let effect = &promotion.promote[0].effect;
-        set.run_steps(&promotion.before);
-        demote_alone(&set, effect);
-        set.undo(promotion.before.iter().chain(&promotion.promote));
-        sql(&set, 0, "INSERT INTO shop.written VALUES (4)");
-
-        set.run_steps(&promotion.before);
-        demote_alone(&set, effect);
-        set.run_steps(&promotion.promote);
-        sql(&set, 1, "INSERT INTO shop.written VALUES (5)");
-        set.restart(0);
-        eventually("the restart", || try_sql(&set, 0, "SELECT 1"));
-        assert_eq!(sql(&set, 0, "SELECT @@read_only"), "1");
-        set.run_steps(&promotion.after);
-        until_rows(&set, 0, "5");
-        assert!(!set.pods[0].sh("ls -a /var/lib/mysql").contains("-source"));
-    }
-}
-
-fn until_rows(set: &StatefulSet, ordinal: usize, expected: &str) {
-    eventually("all rows", || match rows(set, ordinal) {
-        found if found == expected => Ok(()),
-        found => Err(found),
-    });
-}
-
-/// The old primary connects to the candidate while it is still ahead of it.
-#[test]
-fn the_fast_path_waits_for_a_candidate_that_lags() {
-    for fixture in [&MYSQL, &MARIADB] {
-        let set = start_with_data(fixture);
-        let promotion = set.plan_switchover(0, 1, SwitchoverPath::Auto);
-        set.run_steps(&promotion.before);
-        until_rows(&set, 1, "3");
-        let hold = "export MYSQL_PWD=${MYSQL_ROOT_PASSWORD-$MARIADB_ROOT_PASSWORD}; mysql -u root \
-                    -nBNe 'LOCK TABLES shop.written READ; SELECT \"ready\"; SELECT SLEEP(8)'";
-        let hold = ["sh", "-c", hold].map(str::to_owned);
-        let mut lock = set.pods[1].spawn(&hold, COMMAND_TIMEOUT_SECONDS);
-        assert!(lock.wait_until_ready());
-        sql(&set, 0, "INSERT INTO shop.written VALUES (4)");
-
-        set.run_steps(&promotion.promote);
-        assert_eq!(rows(&set, 1), "4");
-        sql(&set, 1, "INSERT INTO shop.written VALUES (5)");
-        set.run_steps(&promotion.after);
-        until_rows(&set, 0, "5");
-    }
-}
-
-#[test]
-fn the_fast_path_of_mariadb_promotes_nobody_while_root_overrides_the_fence() {
-    let set = start_with_data(&MARIADB);
+fn the_fast_path_of_mysql_can_be_undone_and_survives_a_restart_of_the_old_primary() {
+    let mut set = start_with_data(&MYSQL);
     let promotion = set.plan_switchover(0, 1, SwitchoverPath::Auto);
-    set.run_steps(&promotion.before);
-    let client = "export MYSQL_PWD=$MARIADB_ROOT_PASSWORD; echo ready; while :; do
-        yes 'SET SESSION TRANSACTION READ WRITE; UPDATE shop.written SET number = number + 3;' |
-        mysql -u root 2>/dev/null; done";
-    let client = ["sh", "-c", client].map(str::to_owned);
-    let mut client = set.pods[0].spawn(&client, COMMAND_TIMEOUT_SECONDS);
-    assert!(client.wait_until_ready());
-
-    let why = set.apply(&promotion.promote[0].effect).unwrap_err();
-    assert!(why.contains("is still writing"), "{why}");
-    assert_eq!(sql(&set, 1, "SELECT @@read_only"), "1");
+    assert!(promotion.fence.is_empty());
+    let until_fenced = || promotion.before.iter().chain(&promotion.promote[..2]);
+    set.run_steps(until_fenced());
+    set.undo(promotion.before.iter().chain(&promotion.promote));
+    sql(&set, 0, "INSERT INTO shop.written VALUES (4)");
+    set.run_steps(until_fenced().chain(&promotion.promote[2..]));
+    sql(&set, 1, "INSERT INTO shop.written VALUES (5)");
+    set.restart(0);
+    eventually("the restart", || try_sql(&set, 0, "SELECT 1"));
+    set.wait_for_checks(&promotion.promote[0].ensures);
+    try_sql(&set, 0, "INSERT INTO shop.written VALUES (6)").unwrap_err();
+    set.run_steps(&promotion.after);
+    eventually("all rows", || {
+        if rows(&set, 0) == "5" {
+            Ok(())
+        } else {
+            Err(rows(&set, 0))
+        }
+    });
 }
 
 #[test]

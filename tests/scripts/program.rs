@@ -436,12 +436,7 @@ impl StatefulSet {
                     .spawn(&argv(&acts.operation), COMMAND_TIMEOUT_SECONDS);
                 let ready = acting.wait_until_ready() && waiting.wait_until_ready();
                 let acted = acting.finish(if ready { "act\n" } else { "" });
-                let acted = result(&argv(&acts.operation), acted);
-                let mut line = String::new();
-                if kubectl_stateful::engines::is_pipe(&acts.operation, &waits.operation) {
-                    line = acted.clone().unwrap_or_default() + "\n";
-                }
-                result(&argv(&waits.operation), waiting.finish(&line))
+                result(&argv(&waits.operation), waiting.finish(""))
                     .map(|_| ())
                     .map_err(|why| format!("{why:?}; {acted:?}"))
             }

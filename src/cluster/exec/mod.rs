@@ -42,10 +42,6 @@ const READY: &str = "ready";
 /// How long ago the waiting command may have been ready when the other one acts: it waits for 20 s.
 const MAX_READY_AGE: Duration = Duration::from_secs(10);
 
-/// How long after its request the value of the acting command is still true. It may wait 10 s for
-/// locks.
-const MAX_VALUE_AGE: Duration = Duration::from_secs(20);
-
 /// The messages with which the kubelet and containerd reject a command while its container
 /// restarts.
 const CONTAINER_STOPPED: [&str; 4] = [
@@ -269,71 +265,46 @@ impl Cluster {
 
     /// Runs two commands at the same time. Once both have printed `ready`, `first` runs; if it
     /// succeeds and the waiting command still runs, the acting one gets a line on its standard
-    /// input. With `is_pipe`, the waiting one then reads its value, or an empty line if that is
-    /// missing or outdated. Returns the results of both.
+    /// input. Returns the results of both.
     pub(crate) async fn exec_coordinated(
         &self,
         waiting: &ExecRequest<'_>,
         acting: &ExecRequest<'_>,
-        is_pipe: bool,
         first: impl Future<Output = bool>,
         timeout: Duration,
     ) -> (Outcome, Outcome) {
-        let (mut report, waiting_ready) = ready_signal();
-        // The function is dropped at the end of the command's output.
-        let (output, open) = oneshot::channel::<()>();
-        let waiting_reports = move |line: &str| {
-            let _open = &open;
-            report(line);
-        };
+        let still_waits = Cell::new(true);
+        let (waiting_reports, waiting_ready) = ready_signal();
         let (acting_reports, acting_ready) = ready_signal();
-        let (send_value, value) = oneshot::channel::<String>();
-        let requested = Cell::new(None);
-
-        let mut line = String::new();
-        let piped = {
-            let line = &mut line;
-            async move {
-                if is_pipe {
-                    *line = value.await.unwrap_or_default() + "\n";
-                }
-                Input::KeepOpen(line.as_bytes())
-            }
-        };
         let wait = async {
             let run = async {
-                let running = self.start(waiting, None, is_pipe).await?;
-                running.wait_with_output(piped, waiting_reports).await
+                let running = self.start(waiting, None, false).await?;
+                running
+                    .wait_with_output(async { Input::KeepOpen(b"") }, waiting_reports)
+                    .await
             };
-            waiting.within(timeout, run).await
+            let result = waiting.within(timeout, run).await;
+            still_waits.set(false);
+            result
         };
         let request = async {
             let (Ok(_), Ok(since)) = (acting_ready.await, waiting_ready.await) else {
                 return Input::Close;
             };
-            if first.await && !output.is_closed() && since.elapsed() < MAX_READY_AGE {
-                requested.set(Some(Stopwatch::start()));
+            if first.await && still_waits.get() && since.elapsed() < MAX_READY_AGE {
                 Input::KeepOpen(b"act\n")
             } else {
                 Input::Close
             }
         };
         let act = async {
-            let run = async {
-                let running = self.start(acting, None, true).await?;
-                running.wait_with_output(request, acting_reports).await
-            };
-            let acted = outcome(&acting.argv, acting.within(timeout, run).await);
-            let value = match (&acted, requested.get()) {
-                (Outcome::Done(value), Some(since)) if since.elapsed() < MAX_VALUE_AGE => value,
-                _ => "",
-            };
-            // The receiver is gone if the other command reads nothing, or has ended.
-            let _ = send_value.send(value.to_owned());
-            acted
+            self.start(acting, None, true)
+                .await?
+                .wait_with_output(request, acting_reports)
+                .await
         };
-        let (waited, acted) = tokio::join!(wait, act);
-        (outcome(&waiting.argv, waited), acted)
+        let (waited, acted) = tokio::join!(wait, acting.within(timeout, act));
+        (outcome(&waiting.argv, waited), outcome(&acting.argv, acted))
     }
 
     /// Starts a command. `timeout` ends it in its container, and `reads_stdin` means that it reads

@@ -92,10 +92,6 @@ async fn coordinate(
                     for (channel, text) in waits {
                         print(&mut socket, *channel, text).await;
                     }
-                    if waits == ECHOES {
-                        let value = read_until(&mut socket, "\n").await;
-                        print(&mut socket, STDOUT, &format!("ok got {value}")).await;
-                    }
                     tokio::time::sleep(Duration::from_millis(300)).await;
                 } else {
                     print(&mut socket, STDOUT, "ready\n").await;
@@ -104,7 +100,7 @@ async fn coordinate(
                         &mut socket,
                         STDOUT,
                         if line == "act\n" {
-                            "ok 7\n"
+                            "ok\n"
                         } else {
                             "failed not asked\n"
                         },
@@ -136,7 +132,7 @@ async fn coordinate(
     let [waiting, acting] =
         ["db-1", "db-0"].map(|pod| ExecRequest::probe(&namespace, &pod.into(), &probe));
     let outcomes = cluster
-        .exec_coordinated(&waiting, &acting, true, before, Duration::from_secs(10))
+        .exec_coordinated(&waiting, &acting, before, Duration::from_secs(10))
         .await;
     let (line, requests) = (
         line.lock().unwrap().clone(),
@@ -145,18 +141,7 @@ async fn coordinate(
     (outcomes, line, requests)
 }
 
-/// A waiting command that returns what it reads.
-const ECHOES: &[(u8, &str)] = &[(STDOUT, "ready\n")];
-
-fn done(value: &str) -> Outcome {
-    Outcome::Done(value.to_owned())
-}
-
-#[tokio::test]
-async fn the_waiting_command_reads_the_value_of_the_other_one() {
-    let (outcomes, ..) = coordinate(ECHOES, Duration::ZERO).await;
-    assert_eq!(outcomes, (done("got 7"), done("7")));
-}
+const DONE: Outcome = Outcome::Done(String::new());
 
 #[tokio::test]
 async fn a_command_acts_once_the_other_one_is_ready() {
@@ -166,7 +151,7 @@ async fn a_command_acts_once_the_other_one_is_ready() {
         (STDOUT, "ok\n"),
     ];
     let (outcomes, line, requests) = coordinate(waits, Duration::ZERO).await;
-    assert_eq!((outcomes, line.as_str()), ((done(""), done("7")), "act\n"));
+    assert_eq!((outcomes, line.as_str()), ((DONE, DONE), "act\n"));
     assert!(
         requests.len() == 2
             && !requests

@@ -34,22 +34,20 @@ const COPY_FILES: &str = concat!(include_str!("events.sh"), include_str!("clone/
 
 const EVENTS: &str = concat!(include_str!("events.sh"), include_str!("replica-events.sh"));
 
-const SOURCE: &str = include_str!("promotion/source.sh");
-
 operations! {
     FLUSH = "mysql.flush" () => |args| script(include_str!("flush.sh"), args);
     RECONNECT = "mysql.reconnect" () => |args| on_replica(include_str!("reconnect.sh"), args);
     TEST_CONNECTION = "mysql.test-connection" (Host, Number)
         => |args| on_replica(include_str!("promotion/test-connection.sh"), args);
-    FENCE = "mysql.fence" () => |args| with_roles("fence; ok", args);
+    FENCE = "mysql.fence" () => |args| script(include_str!("promotion/fence.sh"), args);
     UNFENCE = "mysql.unfence" () => |args| script(include_str!("promotion/unfence.sh"), args);
     EXECUTED_GTIDS = "mysql.executed-gtids" ()
-        => |args| with_roles(include_str!("promotion/executed-gtids.sh"), args);
-    CATCH_UP = "mysql.catch-up" () => |args| with_roles("receive; catch_up; ok", args);
+        => |args| script(include_str!("promotion/executed-gtids.sh"), args);
+    CATCH_UP = "mysql.catch-up" () => |args| script(include_str!("promotion/catch-up.sh"), args);
     SET_VARIABLES = "mysql.set-variables" () [VARIABLE, ON_OFF]
         => |args| script(include_str!("promotion/set-variables.sh"), args);
     DEMOTE = "mysql.demote" (Host, Number) [VARIABLE, ON_OFF]
-        => |args| with_events(&[SOURCE, include_str!("promotion/demote.sh")].concat(), args);
+        => |args| with_events(include_str!("promotion/demote.sh"), args);
     RESET_REPLICA = "mysql.reset-replica" () [VARIABLE, ON_OFF]
         => |args| script(include_str!("promotion/reset-replica.sh"), args);
     DISCONNECT_CLIENTS = "mysql.disconnect-clients" () => |args| {
@@ -61,17 +59,7 @@ operations! {
             args,
         )
     };
-    PROMOTE = "mysql.promote" () => |args| with_roles("promote; ok", args);
-    DEMOTE_ON_REQUEST = "mysql.demote-on-request" (Host, Number) => |args| {
-        let text = include_str!("promotion/demote-on-request.sh");
-        with_roles(&[SOURCE, text].concat(), args)
-    };
-    PROMOTE_AT_GTIDS = "mysql.promote-at-gtids" ()
-        => |args| with_roles(include_str!("promotion/promote-at-gtids.sh"), args);
-    FINISH_DEMOTION = "mysql.finish-demotion" ()
-        => |args| with_events(include_str!("promotion/finish-demotion.sh"), args);
-    RESTORE_PRIMARY = "mysql.restore-primary" ()
-        => |args| script(include_str!("promotion/restore-primary.sh"), args);
+    PROMOTE = "mysql.promote" () => |args| script(include_str!("promotion/promote.sh"), args);
     CANCEL_PROMOTION = "mysql.cancel-promotion" ()
         => |args| script(include_str!("promotion/cancel-promotion.sh"), args);
     CHANGE_SOURCE = "mysql.change-source" (Host, Number)
@@ -91,8 +79,15 @@ operations! {
             &[args[0], GROUP_TIMEOUT_SECONDS],
         )
     };
-    STOP_WRITES = "mysql.stop-writes" (PERSISTENCE)
-        => |args| with_roles(include_str!("promotion/stop-writes.sh"), args);
+    STOP_WRITES = "mysql.stop-writes" (PERSISTENCE) => |args| {
+        script(
+            concat!(
+                include_str!("promotion/stop-writes.sh"),
+                include_str!("promotion/fence.sh")
+            ),
+            args,
+        )
+    };
     END_POSITION = "mysql.end-position" ()
         => |args| script(include_str!("promotion/end-position.sh"), args);
     WAIT_FOR_POSITION = "mysql.wait-for-position" ()
@@ -212,7 +207,7 @@ pub(super) const PIPES: &[(Definition, Definition)] = &[
     (EXECUTED_GTIDS, CATCH_UP),
     (EXPORT_CONFIGURATION, IMPORT_CONFIGURATION),
     (EXPORT_CONFIGURATION, ADOPT_CONFIGURATION),
-    (DEMOTE_ON_REQUEST, PROMOTE_AT_GTIDS),
+    (FENCE, CATCH_UP),
     (READ_SAVED_CREDENTIALS, DEMOTE),
 ];
 
@@ -232,10 +227,6 @@ fn on_replica(text: &str, args: &[&str]) -> Vec<String> {
         text,
     ];
     script(&parts.concat(), args)
-}
-
-fn with_roles(text: &str, args: &[&str]) -> Vec<String> {
-    script(&[include_str!("promotion/roles.sh"), text].concat(), args)
 }
 
 fn with_events(text: &str, args: &[&str]) -> Vec<String> {

@@ -27,13 +27,7 @@ sql() {
     run_client --binary-mode --default-character-set=utf8mb4 --skip-column-names --raw 2>&1 >&4 4>&-) && return; } 4>&1
   printf '%s\n' "$client_error" >&2
   # 3724: Group Replication still works on an earlier statement, which can take longer than one attempt.
-  # 1947: the binary log of MariaDB has grown during `continue_after_last_gtid`.
-  case $client_error in
-    *'ERROR 2'[0-9][0-9][0-9]' '*) unknown ;;
-    *'ERROR 3724 '*) again ;;
-    *'ERROR 1947 '*) failed "a client that can bypass read_only is still writing" ;;
-    *) failed ;;
-  esac
+  case $client_error in *'ERROR 2'[0-9][0-9][0-9]' '*) unknown ;; *'ERROR 3724 '*) again ;; *) failed ;; esac
 }
 # Ends the sessions of clients, also those that are still logging in, and prints their number. Their uncommitted transactions are rolled
 # back. With $1, only the sessions with a lower ID.
@@ -41,8 +35,7 @@ disconnect() {
   clients=$(sql "SELECT CONCAT('KILL ', ID, ';') FROM information_schema.processlist WHERE ID <> CONNECTION_ID() ${1:+AND ID < $1}
     AND (COMMAND NOT IN ('Connect', 'Daemon') OR USER = 'unauthenticated user') AND COMMAND <> 'Killed'
     AND COMMAND NOT LIKE 'Binlog Dump%' AND USER NOT IN ('system user', 'event_scheduler', 'mysql.session');")
-  # Some may have disconnected already.
-  if [ -n "$clients" ]; then printf '%s\n' "$clients" | run_client --force 2>/dev/null || true; fi
+  printf '%s\n' "$clients" | run_client --force 2>/dev/null || true # some may have disconnected already
   # shellcheck disable=SC2086 # two words for each
   set -- $clients
   echo $(($# / 2))
@@ -56,7 +49,7 @@ end_earlier_sessions() {
   done
   failed "$sessions sessions do not end"
 }
-# Prints a line if new transactions of MariaDB are read-only by default, as after `fence`.
+# Prints a line if new transactions of MariaDB are read-only by default, as after `fence.sh`.
 has_read_only_default() {
   if [ "$family" = mysql ]; then return; fi
   sql "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('tx_read_only', 'transaction_read_only') AND Value = 'ON';"

@@ -12,8 +12,8 @@
 //!          other replicas replicate from it
 //! ```
 //!
-//! The fast path fences and promotes in one step. With MySQL it redirects clients first, which
-//! needs `super_read_only`: that stops all users, and survives a restart.
+//! The fast path needs `super_read_only`, which stops all users and survives a restart. It
+//! redirects clients, fences and promotes without probes in between.
 //! <https://dev.mysql.com/doc/refman/8.0/en/server-system-variables.html#sysvar_super_read_only>
 //!
 //! Group Replication needs one command on the candidate. A primary that does not respond needs a
@@ -41,7 +41,7 @@ use crate::engine::{
 };
 use crate::model::{PodName, Rule};
 use crate::phrase::text;
-use crate::plan::Summary;
+use crate::plan::{Step, Summary};
 pub(super) use check::PromotionCheck;
 pub(super) use exchange::why_primary_stays;
 pub(super) use failover::measure_data_loss;
@@ -76,12 +76,7 @@ impl Replication for Server {
 pub(super) const METHODS: PromotionMethods = PromotionMethods {
     switchover: Some(|answers, request, from| {
         replication::with_primary(answers, request, from, |members: &Switchover<'_>| {
-            let mut promotion = members.with_preconditions(switchover(members));
-            // It comes last, because the undo of other preparations needs a writable primary.
-            if promotion.details.path == Some(SwitchoverPath::Fast) {
-                promotion.before.push(steps::prepare_demotion(members));
-            }
-            promotion
+            members.with_preconditions(switchover(members))
         })
     }),
     exchange: Some(|answers, request, from| {
@@ -192,38 +187,34 @@ impl Switchover<'_> {
     /// Semi-synchronous commits would wait for the old primary, so its replication must be verified
     /// before the promotion.
     fn can_use_fast_path(&self) -> bool {
-        let can_be_fenced = self.primary.is_mariadb()
-            || (self.candidate.is_on("super_read_only")
-                && self.primary.is_on("persisted_globals_load"));
         self.request.path != SwitchoverPath::Safe
-            && can_be_fenced
+            && self.candidate.is_on("super_read_only")
+            && self.primary.is_on("persisted_globals_load")
             && [self.primary, self.candidate]
                 .iter()
                 .all(|server| !semi_sync::is_on(semi_sync::source_flag(server)))
     }
 
     fn fast_path(&self) -> Promotion<SwitchoverDetails> {
-        // Root can write to a replica of MariaDB.
-        let (redirect, pause) = if self.primary.is_mariadb() {
-            (Redirect::AfterPromotion, "about a second")
-        } else {
-            (Redirect::BeforePromotion, "about half a second")
+        let promote = Step {
+            requires: Vec::new(),
+            ..steps::promote(self)
         };
-        let mut after = vec![steps::finish_demotion(self)];
-        after.extend(steps::after(self));
         Promotion {
-            summary: Summary::lossless(format!("writes pause for {pause}")),
-            notes: eligibility::notes(self),
-            before: vec![steps::test_connection(self)],
-            promote: vec![steps::demote_and_promote(self)],
-            after,
+            summary: Summary::lossless("writes pause for about a second"),
+            fence: Vec::new(),
+            promote: vec![
+                steps::fence_and_catch_up(self),
+                steps::demote(self),
+                promote,
+            ],
             details: SwitchoverDetails {
                 path: Some(SwitchoverPath::Fast),
-                redirect,
+                redirect: Redirect::BeforePromotion,
                 in_one_batch: true,
                 ..SwitchoverDetails::default()
             },
-            ..Promotion::default()
+            ..self.safe_path()
         }
     }
 

@@ -149,72 +149,26 @@ pub(super) fn catch_up(switchover: &Switchover<'_>) -> Step {
     )
 }
 
-/// Gives the primary what [`demote_and_promote`] needs. The undo of that step only cancels the
-/// promotion, so the undo of this one ends the fence.
-pub(super) fn prepare_demotion(switchover: &Switchover<'_>) -> Step {
+/// [`fence`] and [`catch_up`] in one step.
+pub(super) fn fence_and_catch_up(switchover: &Switchover<'_>) -> Step {
     let from = switchover.from;
     let to = &switchover.request.candidate;
     let effect = Effect::Pipe {
-        from: credentials(to),
-        into: from.process(operations::SAVE_CREDENTIALS.with(&[])),
-        description: format!("prepare {} to replicate from {}", name(from), name(to)),
-    };
-    let revert = from.command(
-        format!("make {} a writable primary again", name(from)),
-        operations::RESTORE_PRIMARY.with(&[]),
-    );
-    let undo = Undo::by(revert, AppliedWhen::Idempotent, vec![is_primary(from)]);
-    Step {
-        requires: vec![replicates_from(to, from)],
-        ..Step::idempotent(effect, undo, COMMAND_TIMEOUT)
-    }
-}
-
-/// [`fence`], [`demote`], [`catch_up`] and [`promote`], by two commands that have both logged in
-/// before writes pause.
-pub(super) fn demote_and_promote(switchover: &Switchover<'_>) -> Step {
-    let from = switchover.from;
-    let to = &switchover.request.candidate;
-    let (host, port) = candidate_address(switchover);
-    let effect = Effect::Coordinate {
-        waiter: to.process(operations::PROMOTE_AT_GTIDS.with(&[])),
-        trigger: from.process(operations::DEMOTE_ON_REQUEST.with(&[host, port])),
+        from: from.process(operations::FENCE.with(&[])),
+        into: to.process(operations::CATCH_UP.with(&[])),
         description: format!(
-            "make {} read-only, and promote {} once it has all transactions",
+            "make {} read-only, and wait for {} to apply all its transactions",
             name(from),
             name(to)
         ),
     };
-
-    // An earlier attempt may have made the candidate writable.
-    let follows = PromotionCheck::Follows {
-        primary: from.pod.name.clone(),
-    }
-    .of(
-        name(to),
-        format!("{} replicates from {}", name(to), name(from)),
-    );
     Step {
-        requires: vec![follows],
+        requires: vec![replicates_from(to, from)],
         effect,
-        ..promote(switchover)
-    }
-}
-
-/// Verifies the fence of [`demote_and_promote`], and does what need not prolong its pause.
-pub(super) fn finish_demotion(switchover: &Switchover<'_>) -> Step {
-    let from = switchover.from;
-    let to = &switchover.request.candidate;
-    let effect = from.command(
-        format!("make {} replicate from {}", name(from), name(to)),
-        operations::FINISH_DEMOTION.with(&[]),
-    );
-    let undo = Undo::NotNeeded {
-        why: "replicas always replicate from the current primary".to_owned(),
-    };
-    Step {
-        ensures: vec![fenced(name(from))],
-        ..Step::idempotent(effect, undo, COMMAND_TIMEOUT)
+        // These are checked after the promotion. The old primary may then have replicated
+        // transactions that the new primary committed after it was probed.
+        ensures: vec![fenced(name(from)), no_errant(from, to)],
+        ..fence(switchover)
     }
 }
 

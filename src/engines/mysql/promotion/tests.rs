@@ -56,7 +56,7 @@ fn promotion_with_siblings<Primary, Details>(
         candidate: member_server("db-1"),
         siblings: siblings.iter().map(|name| member_server(name)).collect(),
         max_lag_bytes: 0,
-        path: SwitchoverPath::Safe,
+        path: SwitchoverPath::Auto,
         unreachable: Vec::new(),
         restart_is_safe: false,
         accepted_loss: None,
