@@ -265,7 +265,10 @@ impl Soak<'_> {
             Fault::Evict(ordinal) => {
                 let is_in_memory = self.world.server != Server::Postgres
                     && matches!(topic, Topic::Setting | Topic::Login);
+                // MariaDB cannot persist `event_scheduler`.
+                let stops_events = self.world.server == Server::Mariadb && *topic == Topic::Event;
                 is_in_memory
+                    || stops_events
                     || *topic == Topic::Pause
                     || *name == format!("pod/{}", self.db.pod(ordinal))
             }
