@@ -18,8 +18,8 @@ while IFS= read -r line && [ "$line" != "$0" ]; do script="$script$line
 /// other arguments. As process 1, PostgreSQL inherits the programs of a killed script, takes their
 /// end for a crash of a backend, and restarts; its client has timeouts of its own.
 /// <https://www.postgresql.org/docs/17/runtime-config-error-handling.html#GUC-RESTART-AFTER-CRASH>
-const CAN_LIMIT: &str = r#"init= limited=; read -r init 2>/dev/null </proc/1/comm
-case $init in postgres | postmaster) ;; *) timeout 1 true 2>/dev/null && limited=yes ;; esac"#;
+const CAN_LIMIT: &str = r"init= limited=; read -r init 2>/dev/null </proc/1/comm
+case $init in postgres | postmaster) ;; *) timeout 1 true 2>/dev/null && limited=yes ;; esac";
 
 /// Runs the script, and again for each line with a timeout. Without a working `timeout`, it could
 /// wait forever, so it ends after the first time.
