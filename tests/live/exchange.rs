@@ -230,6 +230,32 @@ fn mariadb_with_writable_replicas_without_a_binary_log() {
     life_cycle(MARIADB, &mariadb());
 }
 
+/// The replica's last GTID is of a server ID that the new primary has never had, and the next writes
+/// are of one that it no longer has.
+fn restart_before_the_replica_returns(manifest: &str) {
+    let db = install(MARIADB, "late-replica", manifest);
+    // The second time, the candidate has the binary logs of its time as the primary.
+    for _ in 0..2 {
+        db.kill_at("promote SET --to 1", "maria-0 accepts writes");
+        db.until_written(2);
+        db.namespace.recreate(&[&db.pod(0)]);
+        db.until_written(1);
+        db.run("resume SET");
+        assert_settled(&db, "a restart of the new primary");
+    }
+}
+
+#[test]
+fn mariadb_without_a_binary_log_sends_all_writes_after_its_server_id_has_changed() {
+    restart_before_the_replica_returns(&mariadb());
+}
+
+#[test]
+fn mariadb_that_logs_no_updates_sends_all_writes_after_its_server_id_has_changed() {
+    let with_binary_log = ("[ $HOSTNAME != maria-0 ] || set", "set");
+    restart_before_the_replica_returns(&edited(&mariadb(), &[with_binary_log]));
+}
+
 #[test]
 fn redis_with_roles_in_its_options() {
     life_cycle(REDIS, &redis("network"));

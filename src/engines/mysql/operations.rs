@@ -97,7 +97,10 @@ operations! {
     PARK = "mysql.park" (OneOf(&["park", "resume"]))
         => |args| on_replica(include_str!("promotion/park.sh"), args);
     FOLLOW = "mysql.follow" () => |args| on_replica(include_str!("promotion/follow.sh"), args);
-    HAND_OVER = "mysql.hand-over" () => |args| script(include_str!("promotion/hand-over.sh"), args);
+    HAND_OVER = "mysql.hand-over" () => |args| script(
+        concat!(include_str!("promotion/carry-gtids.sh"), include_str!("promotion/hand-over.sh")),
+        args,
+    );
     KEEP_SOURCE = "mysql.keep-source" (PERSISTENCE)
         => |args| script(include_str!("promotion/keep-source.sh"), args);
     TAKE_OVER = "mysql.take-over" ()

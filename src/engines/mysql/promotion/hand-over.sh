@@ -7,6 +7,7 @@ has_binlog=$(sql 'SELECT @@log_bin;')
   if [ "$has_binlog" = 1 ]; then sql 'SHOW BINARY LOGS;'; fi
 } >"$datadir/.kubectl-stateful-before"
 rm -f "$datadir/.kubectl-stateful-start"
+if [ "$family" = mariadb ]; then carry_gtids; fi
 sync
 forget_read_only
 sql "$stop_replica; $reset_replica;"

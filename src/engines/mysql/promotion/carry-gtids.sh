@@ -1,0 +1,26 @@
+# Makes the next binary log of this MariaDB data begin after the GTIDs that it has replicated. If a replica asks for a GTID that
+# the log does not know, the primary sends only what it has written with its current server_id, which some charts change at each start.
+# https://mariadb.com/kb/en/gtid/#gtid_binlog_state
+carry_gtids() {
+  source_file=$(replica_status '' _Log_File)
+  case $source_file in '' | *[!A-Za-z0-9_.-]*) source_file= ;; esac
+  replicated=$(sql "$stop_replica; SELECT REPLACE(@@GLOBAL.gtid_slave_pos, ',', ' ');")
+  logged=$(sql 'SELECT @@GLOBAL.gtid_binlog_state;')
+
+  # A server reads this file at its start, and writes it at its shutdown.
+  if [ -n "$source_file" ] && [ -n "$replicated" ]; then
+    state_file=$datadir/${source_file%.*}.state
+    # shellcheck disable=SC2086 # several words
+    printf '%s\n' $replicated >>"$state_file"
+    if [ "$(id -u)" = 0 ]; then chown "$(stat -c %u:%g "$datadir/mysql")" "$state_file"; fi
+  fi
+
+  # So a server with a binary log must have them itself. It logs a harmless statement with each.
+  logs_only_own=$(sql 'SELECT @@log_bin AND NOT @@log_slave_updates;')
+  if [ "$logs_only_own" != 1 ]; then return; fi
+  for one in $replicated; do
+    case ,$logged, in *",$one,"*) continue ;; esac
+    origin=${one#*-}
+    sql "SET SESSION gtid_domain_id = ${one%%-*}, server_id = ${origin%-*}, gtid_seq_no = ${one##*-}; FLUSH HOSTS;"
+  done
+}
