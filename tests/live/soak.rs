@@ -1,6 +1,9 @@
 //! Random jobs with random faults. After a fault, only the commands on the screens are typed, and
 //! the oracle judges the result of each job. `make soak` runs this with new seeds.
 
+use std::thread;
+use std::time::Duration;
+
 use fastrand::Rng;
 
 use crate::early_route::with_slow_probe;
@@ -11,6 +14,9 @@ use crate::support::{
 };
 
 const JOBS_PER_SEED: usize = 5;
+
+/// A step is printed before it is journaled, so a fault without a delay would never hit its middle.
+const MAX_DELAY: Duration = Duration::from_millis(400);
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Server {
@@ -173,7 +179,7 @@ impl Soak<'_> {
             }
             namespace.job(&line);
         }
-        self.judge(Job::Planned, Some(fault), &line)
+        self.judge(Job::Planned, Some(fault), primary, &line)
     }
 
     /// The client must survive, and a failover needs to know the state of the other members.
@@ -194,7 +200,7 @@ impl Soak<'_> {
         self.db.until_written(1);
         drop(dead);
         self.db.namespace.recover(self.set);
-        self.judge(Job::Failover, None, "a lost node")
+        self.judge(Job::Failover, None, primary, "a lost node")
     }
 
     /// `progress` is the share of the steps before the fault.
@@ -208,7 +214,10 @@ impl Soak<'_> {
         } else {
             running.until_progress(progress)
         };
-        println!("! {fault:?} at {}", moment.as_deref().unwrap_or("the end"));
+        let delay = MAX_DELAY.mul_f64((1000.0 * progress).fract());
+        thread::sleep(delay);
+        let moment = moment.as_deref().unwrap_or("the end");
+        println!("! {fault:?} {delay:.0?} after {moment}");
 
         let mut policy = None;
         match fault {
@@ -233,11 +242,12 @@ impl Soak<'_> {
     }
 
     /// Asks the oracle, and prepares the next job. Returns the primary.
-    fn judge(&self, job: Job, fault: Option<Fault>, after: &str) -> String {
+    fn judge(&self, job: Job, fault: Option<Fault>, old_primary: &str, after: &str) -> String {
         let primary = self.db.assert_healthy(after);
         let mut unannounced = self.oracle.judge(job).unannounced;
         if let Some(fault) = fault {
-            unannounced.retain(|difference| !self.is_caused_by(fault, difference));
+            let primaries = [old_primary, &primary];
+            unannounced.retain(|difference| !self.is_caused_by(fault, primaries, difference));
         }
         assert!(unannounced.is_empty(), "{after}: {unannounced:#?}");
 
@@ -255,22 +265,26 @@ impl Soak<'_> {
         primary
     }
 
-    /// Whether the fault would make this difference without any run.
-    fn is_caused_by(&self, fault: Fault, difference: &Difference) -> bool {
+    /// Whether the fault would make this difference without any run. `primaries` are those before
+    /// and after the job.
+    fn is_caused_by(&self, fault: Fault, primaries: [&str; 2], difference: &Difference) -> bool {
         let Difference { topic, name, .. } = difference;
         match fault {
             Fault::Kill | Fault::Interrupt | Fault::Deny => false,
             // It may point the Service to a replica.
             Fault::Reapply => *topic == Topic::Pause && self.world.layout == Layout::Service,
             Fault::Evict(ordinal) => {
+                let evicted = self.db.pod(ordinal);
                 let is_in_memory = self.world.server != Server::Postgres
                     && matches!(topic, Topic::Setting | Topic::Login);
                 // MariaDB cannot persist `event_scheduler`.
-                let stops_events = self.world.server == Server::Mariadb && *topic == Topic::Event;
+                let stops_events = self.world.server == Server::Mariadb
+                    && *topic == Topic::Event
+                    && primaries.contains(&evicted.as_str());
                 is_in_memory
                     || stops_events
                     || *topic == Topic::Pause
-                    || *name == format!("pod/{}", self.db.pod(ordinal))
+                    || *name == format!("pod/{evicted}")
             }
         }
     }
