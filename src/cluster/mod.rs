@@ -75,7 +75,7 @@ pub struct Cluster {
     used_nodes: ownership::UsedNodes,
     former_nodes: ownership::FormerNodes,
     warnings: RefCell<Vec<String>>,
-    has_paused_again: Cell<bool>,
+    has_route_held: Cell<bool>,
 }
 
 /// The requests so far.
@@ -114,7 +114,7 @@ impl Cluster {
             used_nodes: ownership::UsedNodes::default(),
             former_nodes: ownership::FormerNodes::default(),
             warnings: RefCell::default(),
-            has_paused_again: Cell::default(),
+            has_route_held: Cell::default(),
             idle_shells: exec::IdleShells::default(),
             passwords: exec::SharedPasswords::default(),
         })
@@ -144,7 +144,7 @@ impl Cluster {
             used_nodes: ownership::UsedNodes::default(),
             former_nodes: ownership::FormerNodes::default(),
             warnings: RefCell::default(),
-            has_paused_again: Cell::default(),
+            has_route_held: Cell::default(),
             idle_shells: exec::IdleShells::default(),
             passwords: exec::SharedPasswords::default(),
         }
@@ -162,13 +162,14 @@ impl Cluster {
         self.warnings.take()
     }
 
-    /// Records that writes have stopped again after the step that resumed them.
-    pub(crate) fn note_second_pause(&self) {
-        self.has_paused_again.set(true);
+    /// Records that an early route has lasted until its pod was ready. A process that has not seen
+    /// this must assume a second pause.
+    pub(crate) fn note_route_held(&self) {
+        self.has_route_held.set(true);
     }
 
-    pub(crate) fn take_second_pause(&self) -> bool {
-        self.has_paused_again.take()
+    pub(crate) fn take_route_held(&self) -> bool {
+        self.has_route_held.take()
     }
 
     fn client(&self) -> Client {

@@ -261,7 +261,7 @@ impl PendingProbe {
         of_query + Duration::from_secs(engine.map_or(0, |engine| engine.client_start_seconds))
     }
 
-    pub(super) fn has_output(&self, output: &ProbeOutput) -> bool {
+    fn has_output(&self, output: &ProbeOutput) -> bool {
         output.pod_uid == self.pod.meta.uid && output.id == self.probe.id
     }
 }

@@ -23,13 +23,25 @@ pub(super) async fn share(
     queries: &[PendingProbe],
     outputs: &[ProbeOutput],
 ) -> Vec<PendingProbe> {
+    // `status -A` may have thousands of each.
+    let outputs: BTreeMap<_, _> = outputs
+        .iter()
+        .map(|output| ((&output.pod_uid, &*output.id), output))
+        .collect();
+    let sets: BTreeMap<_, _> = sets.iter().map(|set| (&set.meta.uid, set)).collect();
+
     let mut sources = BTreeMap::new();
     let mut lacking = Vec::new();
     for query in queries {
-        let Some(output) = outputs.iter().find(|output| query.has_output(output)) else {
+        let Some(&output) = outputs.get(&(&query.pod.meta.uid, query.probe.id)) else {
             continue;
         };
-        let Some(set) = owner(query, sets).filter(|set| set.replicas >= MIN_MEMBERS) else {
+        let owner = query
+            .pod
+            .meta
+            .controller()
+            .and_then(|owner| sets.get(&owner.uid));
+        let Some(set) = owner.filter(|set| set.replicas >= MIN_MEMBERS) else {
             continue;
         };
         if let Some(probe) = engines::password_probe(output, &query.probe.container) {
@@ -57,9 +69,4 @@ pub(super) async fn share(
         .into_iter()
         .map(|(_, query)| query.clone())
         .collect()
-}
-
-fn owner<'s>(query: &PendingProbe, sets: &'s [Workload]) -> Option<&'s Workload> {
-    let controller = query.pod.meta.controller()?;
-    sets.iter().find(|set| set.meta.uid == controller.uid)
 }

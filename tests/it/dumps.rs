@@ -78,7 +78,7 @@ fn no_age_comes_from_the_time_of_the_file() {
     let message = &report("copied-long-after-the-dump.yaml")["findings"][0]["message"];
     assert_eq!(
         message,
-        "pod/db-1 is not ready: container postgres fails its readiness probe"
+        "pod/db-1 is not ready: container postgres has not passed its readiness probe"
     );
 }
 

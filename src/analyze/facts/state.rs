@@ -250,12 +250,15 @@ fn not_ready_reason(pod: &Pod, node: Option<&Node>) -> String {
         .iter()
         .find(|container| !container.ready && !container.init)
     {
-        let state = if container.is_starting {
-            "has not passed its startup probe"
+        let probe = if container.is_starting {
+            "startup"
         } else {
-            "fails its readiness probe"
+            "readiness"
         };
-        return format!("container {} {state}", container.name);
+        return format!(
+            "container {} has not passed its {probe} probe",
+            container.name
+        );
     }
     let reported = pod
         .condition("Ready")

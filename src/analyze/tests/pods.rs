@@ -122,7 +122,8 @@ fn a_pod_that_is_not_ready_shows_duration_and_reason() {
     cluster.member(1).receiving = None;
     assert_eq!(
         cluster.finding(Code::PodNotReady).message.to_string(),
-        "pod/db-1 has not been ready for 10m: container postgres fails its readiness probe"
+        "pod/db-1 has not been ready for 10m: container postgres has not passed its \
+         readiness probe"
     );
     assert_eq!(cluster.report().head.ready, Some(2));
     assert!(!TestCluster::healthy().has_finding(Code::PodNotReady));

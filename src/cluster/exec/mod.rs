@@ -165,7 +165,8 @@ enum Input<'a> {
 impl Cluster {
     /// Runs a probe in a pod and returns its output, or a failure after `timeout`. The probe ends
     /// soon after that: nothing else would end it, and every probe of a server that hangs would
-    /// leave one more process.
+    /// leave one more process. Beside PostgreSQL as process 1, which a killed process would crash,
+    /// only the timeouts of the client end it.
     pub(crate) async fn exec(
         &self,
         namespace: &Namespace,

@@ -158,11 +158,11 @@ impl Change<'_> {
 
     pub(super) async fn report_done(&self, run: &Run) -> Result<(), Failure> {
         let plan = &run.plan;
-        let has_paused_again = self.cluster.take_second_pause();
+        let has_route_held = self.cluster.take_route_held();
         let pause = if let Goal::Undo { .. } = plan.goal {
             Box::pin(self.measure_undone_pause(plan)).await
         } else {
-            write_pause_duration(run, has_paused_again)
+            write_pause_duration(run, has_route_held)
         };
         if self.args.data_format().is_some() {
             self.context.print_run(plan, pause);
@@ -192,7 +192,7 @@ impl Change<'_> {
                 plan.workload.name,
                 plan.workload.namespace,
                 plan.goal,
-                outage_clause(run, pause, has_paused_again)
+                outage_clause(run, pause, has_route_held)
             )
         };
         if let Goal::Debug { pod } = &plan.goal {
@@ -385,7 +385,7 @@ pub(super) fn describe_stop(stop: &StopReason, run: &Run) -> (FailureKind, Text)
 
 /// The outage of a run for its result: "; writes paused for at most 0.4 s". Empty if none was
 /// measured.
-fn outage_clause(run: &Run, pause: Option<Duration>, has_paused_again: bool) -> String {
+fn outage_clause(run: &Run, pause: Option<Duration>, has_route_held: bool) -> String {
     let plan = &run.plan;
     let Some(pause) = pause else {
         return String::new();
@@ -398,7 +398,7 @@ fn outage_clause(run: &Run, pause: Option<Duration>, has_paused_again: bool) -> 
     let clause = format!("; {outage} for {}", phrase::at_most(pause));
     if let Some((open, route)) = plan.route_stage(RouteStage::Open)
         && route.has_late_clients
-        && !has_paused_again
+        && has_route_held
         && let Some(shorter) = pause_until(run, open)
     {
         let services = route.service_names();
@@ -408,14 +408,14 @@ fn outage_clause(run: &Run, pause: Option<Duration>, has_paused_again: bool) -> 
 }
 
 /// An upper bound of the write pause: the time from its first journal entry to its last.
-fn write_pause_duration(run: &Run, has_paused_again: bool) -> Option<Duration> {
+fn write_pause_duration(run: &Run, has_route_held: bool) -> Option<Duration> {
     // In a failover, writes have stopped before the run.
     if matches!(run.plan.goal, Goal::Exchange { failover: true, .. }) {
         return None;
     }
 
     if let Some((close, route)) = run.plan.route_stage(RouteStage::Close)
-        && (route.has_late_clients || has_paused_again)
+        && (route.has_late_clients || !has_route_held)
     {
         // The next step waits until the pod is ready, and the other Services have it.
         return pause_until(run, close + 1);

@@ -50,7 +50,7 @@ impl Router<'_> {
             RouteStage::Await => return self.await_server(now).await,
             RouteStage::Open => self.open(now).await?,
             RouteStage::Close => return self.close(now).await,
-            RouteStage::Cancel => self.restore().await?,
+            RouteStage::Cancel => self.restore(&self.planned().await?).await?,
         }
         Ok(StageProgress::Done)
     }
@@ -146,12 +146,13 @@ impl Router<'_> {
             Readiness::Ready => None,
         };
         if let Some(why) = second_pause {
-            self.cluster.note_second_pause();
             self.cluster.warn(format!(
                 "writes paused a second time, because {member} was not ready: {why}"
             ));
+        } else {
+            self.cluster.note_route_held();
         }
-        self.restore().await?;
+        self.restore(&services).await?;
         Ok(StageProgress::Done)
     }
 
@@ -162,8 +163,13 @@ impl Router<'_> {
         })
     }
 
-    async fn restore(&self) -> Result<(), ClusterError> {
-        for service in self.published().await? {
+    /// Restores those of the Services that this program has changed for the member.
+    async fn restore(&self, services: &[Stored<Service>]) -> Result<(), ClusterError> {
+        let member = self.route.member.as_str();
+        for service in services {
+            if service.annotation(EARLY_ROUTE_ANNOTATION) != Some(member) {
+                continue;
+            }
             let patch = json!({
                 "metadata": {"uid": service.uid(), "annotations": {EARLY_ROUTE_ANNOTATION: null}},
                 "spec": {"publishNotReadyAddresses": null},
@@ -184,14 +190,6 @@ impl Router<'_> {
             let mut planned = self.route.services.iter();
             planned.any(|planned| planned.uid.as_str() == service.uid())
         });
-        Ok(services)
-    }
-
-    /// Those of them that this program has changed for the member.
-    async fn published(&self) -> Result<Vec<Stored<Service>>, ClusterError> {
-        let member = self.route.member.as_str();
-        let mut services = self.planned().await?;
-        services.retain(|service| service.annotation(EARLY_ROUTE_ANNOTATION) == Some(member));
         Ok(services)
     }
 
