@@ -366,13 +366,18 @@ async fn send_patiently(
         Answer::Ended { stdout, .. } => stdout.ends_with(Script::CUT_OFF),
         Answer::Failed(_) => false,
     };
+    // A drain reads the databases of many namespaces.
+    let may_fail_over = |output: &ProbeOutput| {
+        let mut others = snapshot.probes.iter();
+        others.any(|other| other.namespace == output.namespace && has_failed(other))
+    };
     queries.retain(|query| {
         snapshot
             .probes
             .iter()
-            .any(|output| query.has_output(output) && is_cut_off(output))
+            .any(|output| query.has_output(output) && is_cut_off(output) && !may_fail_over(output))
     });
-    if queries.is_empty() || snapshot.probes.iter().any(has_failed) {
+    if queries.is_empty() {
         return snapshot;
     }
 
