@@ -255,8 +255,7 @@ impl Running {
             let restarted: f64 = self
                 .output()
                 .matches("ready and in sync")
-                .map(|_| 1.0)
-                .sum();
+                .fold(0.0, |sum, _| sum + 1.0);
             if restarted >= members.floor() {
                 let delay = SHORTEST_RESTART.mul_f64(members.fract());
                 thread::sleep(delay);

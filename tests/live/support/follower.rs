@@ -33,6 +33,7 @@ const UNRELATED: &[&str] = &[
     "configuration-differs",
     "volume-node-cordoned",
     "node-shared",
+    "volumes-in-one-zone",
     "pvc-orphaned",
     "replica-writable",
 ];
