@@ -6,7 +6,7 @@ use crate::failover::{freeze, thaw};
 use crate::migrate::migrate_member;
 use crate::restart::restart;
 use crate::support::{
-    Namespace, codes, finding, proves, row, rows, run_suggestion, short, workload,
+    Namespace, codes, finding, proves, row, rows, run_suggestion, short, suggestion, workload,
 };
 
 /// Whether there are three voting members, each of them safe to stop.
@@ -119,6 +119,7 @@ pub(crate) fn etcd_members_are_migrated_removed_and_added_again() {
     a_member_without_a_shell_is_migrated(&namespace);
     the_leader_is_removed(&namespace);
     the_removed_member_is_added_again(&namespace);
+    a_removed_member_is_rebuilt(&namespace);
 }
 
 fn a_member_without_a_shell_is_migrated(namespace: &Namespace) {
@@ -214,17 +215,28 @@ fn the_leader_is_removed(namespace: &Namespace) {
     );
 }
 
-fn the_removed_member_is_added_again(namespace: &Namespace) {
+/// Starts the removed member on its old volume, and returns the report of its crashes.
+fn scale_up_by_hand(namespace: &Namespace) -> Value {
     namespace
         .kubectl(&["scale", "statefulset", "etcd", "--replicas", "3"])
         .ok();
-    // While the kubelet reports CrashLoopBackOff, the log decides, and `rebuild` is suggested.
-    // This test follows the suggestion for a container that has just ended.
-    let report = namespace.until("etcd", "a pod that does not start", |report| {
+    namespace.until("etcd", "a pod that does not start", |report| {
         codes(report).contains(&"pod-without-member")
-            && row(report, "etcd-2")["restarts"].as_u64() > Some(0)
-            && !codes(report).contains(&"pod-restarting")
-    });
+            && short(report).contains("does not match the member list")
+    })
+}
+
+fn a_removed_member_is_rebuilt(namespace: &Namespace) {
+    namespace.job("scale-down etcd --replicas 2 --allow redundancy");
+    let report = scale_up_by_hand(namespace);
+    assert!(suggestion(finding(&report, "pod-restarting")).contains("rebuild etcd-2"));
+    namespace.job("rebuild etcd-2");
+    namespace.until("etcd", "three voting members", is_healthy);
+    assert_eq!(kept(namespace, "etcd-2"), "kept\n".repeat(10));
+}
+
+fn the_removed_member_is_added_again(namespace: &Namespace) {
+    let report = scale_up_by_hand(namespace);
     assert_eq!(
         row(&report, "etcd-2")["shownAs"],
         "not listed",
