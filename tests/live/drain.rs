@@ -35,7 +35,11 @@ fn all_nodes_are_drained_in_turn_under_three_databases() {
     for name in ["node-1", "node-2", "node-3"] {
         let (node, started) = (Node::new(name), Instant::now());
         let _uncordoned = node.uncordoned_at_end();
-        let drained = run("kubectl-stateful", &["drain", name, "--yes"]);
+        // Nine members are queried at once, and share half a core when all clusters are busy.
+        let drained = run(
+            "kubectl-stateful",
+            &["drain", name, "--yes", "--probe-timeout=20s"],
+        );
         assert_eq!(drained.code, 0, "{drained:?}");
         println!("{}", drained.combined());
         let selection = [
