@@ -230,8 +230,8 @@ fn mariadb_with_writable_replicas_without_a_binary_log() {
     life_cycle(MARIADB, &mariadb());
 }
 
-/// The replica's last GTID is of a server ID that the new primary has never had, and the next writes
-/// are of one that it no longer has.
+/// The replica's last GTID is of a server ID that the new primary has never had, and the next
+/// writes are of one that it no longer has.
 fn restart_before_the_replica_returns(manifest: &str) {
     let db = install(MARIADB, "late-replica", manifest);
     // The second time, the candidate has the binary logs of its time as the primary.
