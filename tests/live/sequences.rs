@@ -127,11 +127,13 @@ fn interrupted_runs_of_redis_have_a_way_out() {
 
     db.kill_at("migrate redis-2", "unmount the new volume: done");
     db.run("undo redis --abandon");
-    db.follow_suggestions(&["run-leftover"]);
-    assert!(!db.namespace.has_held_pods(), "{}", short(&db.report()));
+    db.namespace
+        .refuses(&["cleanup", "redis"], &["kubectl uncordon"]);
     let report = db.namespace.until_found("redis", "volume-node-cordoned");
     let uncordon = finding(&report, "volume-node-cordoned")["options"][1]["command"].as_str();
     run("sh", &["-c", uncordon.expect("the option to uncordon")]).ok();
+    db.follow_suggestions(&["run-leftover"]);
+    assert!(!db.namespace.has_held_pods(), "{}", short(&db.report()));
     db.assert_healthy("migration abandoned before the swap, suggested commands");
     db.run("cleanup redis-2 --allow data-loss");
     assert!(
