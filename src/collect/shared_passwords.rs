@@ -23,6 +23,10 @@ pub(super) async fn share(
     queries: &[PendingProbe],
     outputs: &[ProbeOutput],
 ) -> Vec<PendingProbe> {
+    if queries.is_empty() {
+        return Vec::new();
+    }
+
     // `status -A` may have thousands of each.
     let outputs: BTreeMap<_, _> = outputs
         .iter()

@@ -367,6 +367,8 @@ impl Change<'_> {
         let target = LiveCluster::new(self.cluster, approved.plan(), self.context.now)
             .with_terminal(terminal);
         current.replace(journal.run().clone());
+        // An earlier run that has failed has not taken it.
+        self.cluster.take_route_held();
         let outcome = Box::pin(execute(approved, current, &target, &mut journal, &options)).await;
         drop(progress);
 
