@@ -2,7 +2,7 @@
 //! back to a healthy database.
 
 use crate::failover::{freeze, thaw};
-use crate::support::{Database, MARIADB, POSTGRES, REDIS, codes, finding, run, short};
+use crate::support::{Database, MARIADB, POSTGRES, REDIS, codes, short};
 
 const FAILOVER: &str = "promote SET --failover --accept-loss any --allow data-loss";
 const UNCORDON: &str = "uncordon node-1 node-2 node-3";
@@ -127,11 +127,8 @@ fn interrupted_runs_of_redis_have_a_way_out() {
 
     db.kill_at("migrate redis-2", "unmount the new volume: done");
     db.run("undo redis --abandon");
-    db.namespace
-        .refuses(&["cleanup", "redis"], &["kubectl uncordon"]);
-    let report = db.namespace.until_found("redis", "volume-node-cordoned");
-    let uncordon = finding(&report, "volume-node-cordoned")["options"][1]["command"].as_str();
-    run("sh", &["-c", uncordon.expect("the option to uncordon")]).ok();
+    // The node is uncordoned first, and then the member is released.
+    db.follow_suggestions(&["run-leftover"]);
     db.follow_suggestions(&["run-leftover"]);
     assert!(!db.namespace.has_held_pods(), "{}", short(&db.report()));
     db.assert_healthy("migration abandoned before the swap, suggested commands");

@@ -439,6 +439,14 @@ fn with_unfence_option(
     )
 }
 
+/// The command that lets a member start whose volumes tie it to a cordoned node.
+fn uncordon_for(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>) -> Option<Command> {
+    context
+        .node_of(ordinal)
+        .filter(|node| node.unschedulable && ordinal.pinned_to().is_some())
+        .map(|node| context.change(Change::Uncordon(node.name())))
+}
+
 /// A former primary that has not rejoined. `states` are those of the runs of its database.
 fn fenced_member(
     context: &SetContext<'_>,
@@ -452,10 +460,7 @@ fn fenced_member(
     let down = context
         .node_of(ordinal)
         .filter(|node| !node.is_ready() && !can_move);
-    let cordoned = context
-        .node_of(ordinal)
-        .filter(|node| node.unschedulable && ordinal.pinned_to().is_some());
-    let uncordon = cordoned.map(|node| context.change(Change::Uncordon(node.name())));
+    let uncordon = uncordon_for(context, ordinal);
     let is_node_gone = context.index.has_read(Resource::Nodes)
         && ordinal.pinned_to().is_some()
         && context.node_of(ordinal).is_none();
@@ -572,6 +577,7 @@ fn find_holds(
             &ordinal.name,
             "is held by an abandoned run",
         );
+        let cleanup = context.plugin(Request::Cleanup(context.workload.name()));
         findings.push(if is_replaced && pod.blocks_successor() {
             finding
                 .why("it may have been the primary, and would start as a second one")
@@ -579,10 +585,17 @@ fn find_holds(
                     "keep its volume, and give it a new one",
                     context.plugin(Request::Rebuild(ordinal.name.clone())),
                 )
+        } else if pod.blocks_successor()
+            && let Some(uncordon) = uncordon_for(context, ordinal)
+        {
+            finding
+                .why("it gets no new pod, and its volumes are on a cordoned node")
+                .option("first uncordon that node", uncordon)
+                .option("then let it start", cleanup)
         } else {
             finding
                 .why("once its pod is deleted, it gets no new one")
-                .next(context.plugin(Request::Cleanup(context.workload.name())))
+                .next(cleanup)
         });
     }
 }
