@@ -215,6 +215,7 @@ impl Cluster {
         let line = format!("promote {} --failover", self.system.set);
         eventually("the command", || {
             let screen = self.namespace.screen(self.system.set);
+            assert!(!screen.contains("read_only = OFF"), "{screen}");
             if screen.contains(&format!("kubectl stateful {line} -n")) {
                 Ok(())
             } else {

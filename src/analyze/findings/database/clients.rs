@@ -213,9 +213,14 @@ impl Server<'_> {
         Some(Remedy::new(action, debug).remark("the member restarts, and keeps its data"))
     }
 
-    /// A run or a person makes a member read-only to fence it.
+    /// A run or a person makes a member read-only to fence it, and so does a group without a
+    /// majority. A member without a pod may be the primary.
     fn should_accept_writes(&self) -> bool {
+        let is_primary = self.member.role == Known::Value(Role::Primary);
+        let all_have_pods = self.context.desired_ordinals().all(|one| one.pod.is_some());
         !self.context.has_run()
+            && !self.topology.has_lost_majority
+            && (is_primary || all_have_pods)
             && self.member.role != Known::Value(Role::Replica)
             && self.topology.members.iter().all(|other| {
                 other.pod == self.member.pod || other.role == Known::Value(Role::Replica)
