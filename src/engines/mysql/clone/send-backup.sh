@@ -57,6 +57,13 @@ watch_sessions() {
     fi
   done
 }
+# The last lines of the log do not name its commonest failure, which can also be a race: https://jira.mariadb.org/browse/MDEV-39468
+explain_failure() {
+  case $(tail -n 20 log) in
+    *'Was only able to copy log'*) echo "mariadb-backup could not follow the redo log: try again, and raise innodb_log_file_size if that repeats" ;;
+    *) tail -n 3 log | tr '\n' ' ' ;;
+  esac
+}
 clean_up() {
   if [ -n "$backup_pid" ]; then kill -KILL "$backup_pid" || true; fi
   rm -rf "$datadir"/.[!.]*/"${spool##*/}" "$spool" || true
@@ -99,7 +106,7 @@ serve() {
     publish_stream <image-files
     echo end >next
   else
-    if [ ! -e reason ]; then tail -n 3 log | tr '\n' ' ' >reason; fi
+    if [ ! -e reason ]; then explain_failure >reason; fi
     printf 'failed %s\n' "$(cat reason)" >next
   fi
   publish
