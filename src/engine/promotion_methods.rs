@@ -62,6 +62,9 @@ pub struct Promotion<Details> {
     pub promote: Vec<Step>,
     /// Steps that make the other members replicate from the new primary.
     pub after: Vec<Step>,
+    /// Whether the log of the new primary begins with the promotion, so that a replica which is
+    /// left out cannot catch up later.
+    pub starts_new_log: bool,
     /// The parts that only one method has.
     pub details: Details,
 }

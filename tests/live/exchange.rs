@@ -240,7 +240,8 @@ fn restart_before_the_replica_returns(manifest: &str) {
         db.until_written(2);
         db.namespace.recreate(&[&db.pod(0)]);
         db.until_written(1);
-        db.run("resume SET");
+        let resumed = db.run("resume SET");
+        assert!(!resumed.stderr.contains("lacks GTID"), "{resumed:?}");
         assert_settled(&db, "a restart of the new primary");
     }
 }
@@ -254,6 +255,43 @@ fn mariadb_without_a_binary_log_sends_all_writes_after_its_server_id_has_changed
 fn mariadb_that_logs_no_updates_sends_all_writes_after_its_server_id_has_changed() {
     let with_binary_log = ("[ $HOSTNAME != maria-0 ] || set", "set");
     restart_before_the_replica_returns(&edited(&mariadb(), &[with_binary_log]));
+}
+
+#[test]
+fn mariadb_warns_if_its_new_log_lacks_the_replicated_gtids() {
+    let elsewhere = ("--log-bin=binlog", "--log-bin=/tmp/binlog");
+    let db = install(MARIADB, "log-elsewhere", &edited(&mariadb(), &[elsewhere]));
+    let done = db.run("promote SET --to 1");
+    assert!(done.stderr.contains("lacks GTID"), "{done:?}");
+    assert_settled(&db, "an exchange with the log outside the data directory");
+}
+
+/// The writes that the replica has missed are in no binary log.
+#[test]
+fn a_replica_of_mariadb_that_misses_a_failover_is_rebuilt_as_printed() {
+    const FAILOVER: &str = "promote SET --failover --expected-primary maria-0 --allow data-loss";
+    let db = install(MARIADB, "left-out", &mariadb());
+    db.damage(&db.pod(2));
+    db.until_written(2);
+    db.damage(&db.pod(0));
+    eventually("a failover that is due", || {
+        let plan = db.try_run(&format!("{FAILOVER} --dry-run --accept-loss any"));
+        if plan.code == 0 {
+            Ok(())
+        } else {
+            Err(plan.stderr)
+        }
+    });
+
+    let (failover, _) = db.type_command(FAILOVER);
+    assert_eq!(failover.code, 0, "{failover:?}");
+    db.until_written(1);
+    for rebuild in ["rebuild maria-1", "rebuild maria-2"] {
+        let line = db.printed(&failover.stderr, rebuild).expect(rebuild);
+        let (rebuilt, _) = db.type_command(&line);
+        assert_eq!(rebuilt.code, 0, "{rebuilt:?}");
+    }
+    db.assert_healthy("a failover without one replica");
 }
 
 #[test]

@@ -102,7 +102,12 @@ impl<Details> PlanParts<Details> {
         let mut notes = promotion.notes.clone();
         notes.extend(full_volume::note(situation, &self.to));
         for replica in &self.unreachable {
-            notes.push(unreachable_note(situation, replica, new_primary));
+            let note = if promotion.starts_new_log || situation.is_left_behind(replica) {
+                left_out_note(situation, replica, new_primary)
+            } else {
+                unreachable_note(situation, replica, new_primary)
+            };
+            notes.push(note);
         }
         notes.extend(outside_replica_notes(situation, new_primary));
         notes.extend(self.clients.notes.clone());
@@ -218,17 +223,19 @@ fn left_out_of_failover(
     replicas
 }
 
-/// The note on a replica that a failover leaves out.
+/// The note on a replica that cannot follow the new primary, even if it responds.
+fn left_out_note(situation: &Situation<'_>, replica: &PodName, to: &PodName) -> Text {
+    text!(
+        "{replica} is left out, and may have data that {to} lacks: save it, then run {}",
+        kubectl(
+            "stateful rebuild {} -n {}",
+            &[replica, &situation.workload.meta.namespace]
+        )
+    )
+}
+
+/// The note on a replica that can follow the new primary once it responds.
 fn unreachable_note(situation: &Situation<'_>, replica: &PodName, to: &PodName) -> Text {
-    if situation.is_left_behind(replica) {
-        return text!(
-            "{replica} is left out, and may have data that {to} lacks: save it, then run {}",
-            kubectl(
-                "stateful rebuild {} -n {}",
-                &[replica, &situation.workload.meta.namespace]
-            )
-        );
-    }
     let set = &situation.workload.meta;
     text!(
         "{replica} cannot be reached, and may have data that {to} lacks; when it is back and this \

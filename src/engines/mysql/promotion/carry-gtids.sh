@@ -5,9 +5,8 @@ carry_gtids() {
   source_file=$(replica_status '' _Log_File)
   case $source_file in '' | *[!A-Za-z0-9_.-]*) source_file= ;; esac
   replicated=$(sql "$stop_replica; SELECT REPLACE(@@GLOBAL.gtid_slave_pos, ',', ' ');")
-  logged=$(sql 'SELECT @@GLOBAL.gtid_binlog_state;')
 
-  # A server reads this file at its start, and writes it at its shutdown.
+  # A server reads this file at its start, and writes it at its shutdown. `take-over.sh` checks that it has.
   if [ -n "$source_file" ] && [ -n "$replicated" ]; then
     state_file=$datadir/${source_file%.*}.state
     # shellcheck disable=SC2086 # several words
@@ -16,8 +15,10 @@ carry_gtids() {
   fi
 
   # So a server with a binary log must have them itself. It logs a harmless statement with each.
-  logs_only_own=$(sql 'SELECT @@log_bin AND NOT @@log_slave_updates;')
-  if [ "$logs_only_own" != 1 ]; then return; fi
+  if [ "$has_binlog" != 1 ]; then return; fi
+  logs_updates=$(sql 'SELECT @@log_slave_updates;')
+  if [ "$logs_updates" = 1 ]; then return; fi
+  logged=$(sql 'SELECT @@GLOBAL.gtid_binlog_state;')
   for one in $replicated; do
     case ,$logged, in *",$one,"*) continue ;; esac
     origin=${one#*-}

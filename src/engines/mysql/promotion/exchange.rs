@@ -252,6 +252,7 @@ pub(super) fn failover(failover: &Failover<'_>) -> Promotion<FailoverByExchangeD
                 .iter()
                 .map(|(member, server)| awaited_if_current(follow(request, member), server))
                 .collect(),
+            starts_new_log: !(by_gtid && candidate.logs_updates()),
             details: FailoverByExchangeDetails {
                 unreplicated: plain.details.unreplicated,
                 takeover: takeover(request),

@@ -308,6 +308,7 @@ impl Switchover<'_> {
                 steps::promote_after_fencing(self)
             }],
             after: steps::after(self, fast),
+            starts_new_log: false,
             details: SwitchoverDetails {
                 path: Some(if fast {
                     SwitchoverPath::Fast
