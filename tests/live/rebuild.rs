@@ -4,10 +4,11 @@
 use serde_json::Value;
 
 use crate::migrate::node_of;
+use crate::postgres::processes_of;
 use crate::redis::{has_master, healthy, redis_cli};
 use crate::support::{
     Database, Engine, MARIADB, MYSQL, Namespace, Node, POSTGRES, REDIS, Running, finding,
-    print_screen, proves, row, volume_state, workload,
+    print_screen, proves, row, run, volume_state, workload,
 };
 
 /// Number of keys on the master.
@@ -322,6 +323,37 @@ fn mysql_is_rebuilt_as_an_exact_copy() {
 #[test]
 fn mariadb_is_rebuilt_as_an_exact_copy() {
     is_copied_exactly(MARIADB, "Aria");
+}
+
+#[test]
+fn a_backup_of_mariadb_that_loses_the_redo_log_is_resumed() {
+    let db = Database::start(MARIADB, "redo");
+    // The first backup reads the redo log only at its start, and stalls while the client writes.
+    let script = r#"#!/bin/bash
+        set -o pipefail
+        /usr/bin/mariadb-backup "$@" --log-copy-interval=3600000 | { sleep 5 && cat; }"#;
+    // The user of the pod cannot write there.
+    let servers = processes_of(&db.namespace, &db.pod(0), |name, _| name == "mariadbd");
+    let wrapper = format!("/proc/{}/root/usr/local/bin/mariadb-backup", servers[0]);
+    std::fs::write(&wrapper, script).unwrap();
+    run("chmod", &["755", &wrapper]).ok();
+
+    let stopped = db.try_run("rebuild SET-2");
+    print_screen(&stopped.stderr);
+    let words: Vec<_> = stopped.stderr.split_whitespace().collect();
+    assert!(
+        words.join(" ").contains("copied the redo log only from"),
+        "{}",
+        stopped.stderr
+    );
+
+    std::fs::remove_file(&wrapper).unwrap();
+    let resume = db
+        .printed(&stopped.stderr, "resume")
+        .expect("a command to resume");
+    db.type_command(&resume).0.ok();
+    db.run("cleanup SET");
+    db.assert_healthy("a failed backup, resume");
 }
 
 /// The text of a `FLOAT` has only six digits.

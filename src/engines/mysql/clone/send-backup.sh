@@ -57,12 +57,16 @@ watch_sessions() {
     fi
   done
 }
-# The last lines of the log do not name its commonest failure, which can also be a race: https://jira.mariadb.org/browse/MDEV-39468
+# mariadb-backup blames innodb_log_file_size also for races of its own, such as https://jira.mariadb.org/browse/MDEV-39468.
+# That message is not among its last lines.
 explain_failure() {
-  case $(tail -n 20 log) in
-    *'Was only able to copy log'*) echo "mariadb-backup could not follow the redo log: try again, and raise innodb_log_file_size if that repeats" ;;
-    *) tail -n 3 log | tr '\n' ' ' ;;
-  esac
+  line=$(lines_like '*Was only able to copy log*' <log | head -n 1)
+  if [ -z "$line" ]; then
+    tail -n 3 log | tr '\n' ' '
+    return
+  fi
+  range=${line#*copy log }
+  echo "mariadb-backup copied the redo log only ${range%%;*}: resume, and raise innodb_log_file_size if that repeats"
 }
 clean_up() {
   if [ -n "$backup_pid" ]; then kill -KILL "$backup_pid" || true; fi
