@@ -72,7 +72,7 @@ pub(super) fn find<'a>(
     writes::find(database, context, engine, topology, &mut findings);
     configuration::find(context, topology, &mut findings);
     connections::find(context, topology, &mut findings);
-    clients::find(context, engine, topology, &mut findings);
+    clients::find(database, context, engine, topology, &mut findings);
     dead_routes::find(database, context, topology, &mut findings);
     loopback::find(context, engine, &mut findings);
     poolers::find(database, context, topology, &mut findings);
@@ -85,7 +85,7 @@ pub(super) fn find<'a>(
     }
     advice::apply(database, context, engine, topology, &mut findings);
     unsaved::protect(context, engine, &mut findings);
-    clients::add_cures(context, engine, topology, &mut findings);
+    clients::add_cures(database, context, engine, topology, &mut findings);
     findings.extend(network::find(database, engine, topology, &findings));
     findings
 }

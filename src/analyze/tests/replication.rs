@@ -29,6 +29,41 @@ fn failed(pod: &str, why: &str) -> ProbeOutput {
 }
 
 #[test]
+fn a_precaution_does_not_explain_why_a_member_does_not_serve() {
+    let cluster = TestCluster::with(|cluster| {
+        cluster.member(2).role = Known::Value(Role::Detached);
+        let pod = cluster.member(2).pod.clone();
+        cluster.topology.findings = vec![Finding::new(
+            Severity::Warning,
+            Code::PersistenceOff,
+            &pod,
+            "does not persist data",
+        )];
+    });
+    assert!(cluster.has_finding(Code::MemberNotServing));
+}
+
+#[test]
+fn a_read_only_member_stays_so_while_the_primary_may_lack_its_pod() {
+    let mut cluster = TestCluster::with(|cluster| {
+        cluster.member(0).role = Known::Value(Role::Detached);
+        cluster.snapshot.probes.push(ProbeOutput {
+            id: "clients".to_owned(),
+            answer: Answer::Ended {
+                exit_code: 0,
+                stdout: "read-only read_only".to_owned(),
+                stderr: String::new(),
+            },
+            ..failed("db-0", "")
+        });
+    });
+    assert!(cluster.has_finding(Code::PrimaryReadOnly));
+
+    cluster.remove_pod(2);
+    assert!(!cluster.has_finding(Code::PrimaryReadOnly));
+}
+
+#[test]
 fn two_writable_members_are_two_primaries() {
     let cluster = TestCluster::with(|cluster| {
         *cluster.member(1) = mk_primary("db-1");

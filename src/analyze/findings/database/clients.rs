@@ -1,6 +1,6 @@
 //! Servers that respond to their administrator, while a client cannot log in or write.
 
-use crate::analyze::facts::context::SetContext;
+use crate::analyze::facts::context::{DatabaseContext, SetContext};
 use crate::engine::Engine;
 use crate::engine::answer::identifier;
 use crate::engine::clients::{Observation, RESET_PASSWORD, Trouble};
@@ -20,6 +20,7 @@ const FINAL_TRANSACTION_AGE: u32 = (1 << 31) - 1 - 3_000_000;
 
 /// A member with a pod.
 struct Server<'s> {
+    database: &'s DatabaseContext<'s>,
     context: &'s SetContext<'s>,
     engine: &'static Engine,
     topology: &'s Topology,
@@ -28,6 +29,7 @@ struct Server<'s> {
 }
 
 fn servers<'s>(
+    database: &'s DatabaseContext<'s>,
     context: &'s SetContext<'s>,
     engine: &str,
     topology: &'s Topology,
@@ -35,6 +37,7 @@ fn servers<'s>(
     let engine = engines::by_name(engine);
     let server = |member: &'s Member| {
         Some(Server {
+            database,
             context,
             engine: engine?,
             topology,
@@ -46,12 +49,13 @@ fn servers<'s>(
 }
 
 pub(crate) fn find(
+    database: &DatabaseContext<'_>,
     context: &SetContext<'_>,
     engine: &str,
     topology: &Topology,
     findings: &mut Vec<Finding>,
 ) {
-    for server in servers(context, engine, topology) {
+    for server in servers(database, context, engine, topology) {
         for observation in Observation::all(context.index.outputs(server.pod)) {
             let Some(finding) = server.judge(observation) else {
                 continue;
@@ -72,12 +76,13 @@ pub(crate) fn find(
 
 /// Adds the engine's commands to the findings of other rules, after the advice of the tables.
 pub(crate) fn add_cures(
+    database: &DatabaseContext<'_>,
     context: &SetContext<'_>,
     engine: &str,
     topology: &Topology,
     findings: &mut [Finding],
 ) {
-    for server in servers(context, engine, topology) {
+    for server in servers(database, context, engine, topology) {
         for finding in findings
             .iter_mut()
             .filter(|finding| finding.subject.is_pod(&server.member.pod))
@@ -217,7 +222,10 @@ impl Server<'_> {
     /// majority. A member without a pod may be the primary.
     fn should_accept_writes(&self) -> bool {
         let is_primary = self.member.role == Known::Value(Role::Primary);
-        let all_have_pods = self.context.desired_ordinals().all(|one| one.pod.is_some());
+        let all_have_pods = self
+            .database
+            .ordinals()
+            .all(|one| one.pod.is_some() || !one.wanted);
         !self.context.has_run()
             && !self.topology.has_lost_majority
             && (is_primary || all_have_pods)

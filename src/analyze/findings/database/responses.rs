@@ -75,7 +75,9 @@ pub(crate) fn find_idle(
         .filter(|member| member.stores_data != Known::Value(false))
     {
         let explains = |finding: &Finding| {
-            finding.subject.is_pod(&member.pod) && finding.code != Code::PodNotReady
+            finding.subject.is_pod(&member.pod)
+                && finding.code != Code::PodNotReady
+                && !finding.code.is_precaution()
                 || EXPLAIN_IDLE_MEMBERS.contains(&finding.code)
                     && !matches!(finding.subject, Subject::Pod(_))
         };
