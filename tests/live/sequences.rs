@@ -2,7 +2,7 @@
 //! back to a healthy database.
 
 use crate::failover::{freeze, thaw};
-use crate::support::{Database, MARIADB, POSTGRES, REDIS, codes, short};
+use crate::support::{Database, MARIADB, POSTGRES, REDIS, codes, finding, run, short};
 
 const FAILOVER: &str = "promote SET --failover --accept-loss any --allow data-loss";
 const UNCORDON: &str = "uncordon node-1 node-2 node-3";
@@ -127,6 +127,8 @@ fn interrupted_runs_of_redis_have_a_way_out() {
 
     db.kill_at("migrate redis-2", "unmount the new volume: done");
     db.run("undo redis --abandon");
+    db.namespace
+        .refuses(&["cleanup", "redis"], &["kubectl uncordon"]);
     // The node is uncordoned first, and then the member is released.
     db.follow_suggestions(&["run-leftover"]);
     db.follow_suggestions(&["run-leftover"]);
@@ -139,6 +141,17 @@ fn interrupted_runs_of_redis_have_a_way_out() {
             .any(|code| code.starts_with("volume-re")),
         "{}",
         short(&db.report())
+    );
+
+    db.kubectl(&format!("cordon {}", db.node_of(2).name));
+    let report = db.namespace.until_found("redis", "volume-node-cordoned");
+    let uncordon = finding(&report, "volume-node-cordoned")["options"][1]["command"].as_str();
+    run("sh", &["-c", uncordon.expect("the option to uncordon")]).ok();
+    let report = db.report();
+    assert!(
+        !codes(&report).contains(&"volume-node-cordoned"),
+        "{}",
+        short(&report)
     );
 }
 

@@ -1,6 +1,7 @@
 # Makes the next binary log of this MariaDB data begin after the GTIDs that it has replicated. If a replica asks for a GTID that
 # the log does not know, the primary sends only what it has written with its current server_id, which some charts change at each start.
 # https://mariadb.com/kb/en/gtid/#gtid_binlog_state
+# Needs $datadir and $has_binlog of `hand-over.sh`.
 carry_gtids() {
   source_file=$(replica_status '' _Log_File)
   case $source_file in '' | *[!A-Za-z0-9_.-]*) source_file= ;; esac
