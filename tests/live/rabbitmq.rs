@@ -160,7 +160,7 @@ fn a_node_is_removed_and_added_again(namespace: &Namespace) {
     namespace.refuses(
         &DOWN,
         &[
-            "(delayed messages) and lone would be lost",
+            r#""(delayed messages)" and lone would be lost"#,
             "log and orders would have fewer than 3 replicas",
         ],
     );
