@@ -20,7 +20,7 @@ use super::node::{COMMAND_TIMEOUT_SECONDS, Pod};
 use super::set::{StatefulSet, TIMEOUT, eventually};
 use kubectl_stateful::plan::RouteIs;
 
-/// Timeout of a probe, in seconds.
+/// Timeout of a probe of the role, in seconds. It is short, because some tests freeze a server.
 const PROBE_TIMEOUT_SECONDS: u32 = 5;
 
 /// Builds the command of an operation.
@@ -39,7 +39,7 @@ impl StatefulSet {
                 .probes(&self.workload, model, &model.containers[0].name);
             probes
                 .into_iter()
-                .map(move |probe| self.start_probe(ordinal, &probe))
+                .map(move |probe| self.start_probe(ordinal, &probe, PROBE_TIMEOUT_SECONDS))
         };
         let started: Vec<_> = (0..self.models.len()).flat_map(probes).collect();
         started.into_iter().map(|finish| finish()).collect()
@@ -60,7 +60,7 @@ impl StatefulSet {
         );
         let mut outputs: Vec<_> = probes
             .iter()
-            .map(|probe| self.start_probe(ordinal, probe)())
+            .map(|probe| self.start_probe(ordinal, probe, COMMAND_TIMEOUT_SECONDS)())
             .collect();
         separate_configurations(
             &mut outputs,
@@ -97,9 +97,14 @@ impl StatefulSet {
     }
 
     /// Starts a probe, and returns the function that waits for its output.
-    fn start_probe(&self, ordinal: usize, probe: &Probe) -> impl FnOnce() -> ProbeOutput + use<'_> {
+    fn start_probe(
+        &self,
+        ordinal: usize,
+        probe: &Probe,
+        timeout_seconds: u32,
+    ) -> impl FnOnce() -> ProbeOutput + use<'_> {
         let (meta, id) = (&self.models[ordinal].meta, probe.id.to_owned());
-        let running = self.pods[ordinal].spawn(&probe.argv, PROBE_TIMEOUT_SECONDS);
+        let running = self.pods[ordinal].spawn(&probe.argv, timeout_seconds);
         move || ProbeOutput {
             obstacle: None,
             namespace: meta.namespace.clone(),
@@ -285,7 +290,7 @@ impl StatefulSet {
                 &request.candidate,
             )
         }) {
-            outputs.push(self.start_probe(from, &probe)());
+            outputs.push(self.start_probe(from, &probe, COMMAND_TIMEOUT_SECONDS)());
         }
         outputs
     }
