@@ -28,6 +28,10 @@ use crate::view::{Screen, event, plan, refusal, restart};
 /// Without a terminal, a rolling restart reports only longer waits.
 pub(super) const BRIEF_WAIT: Duration = Duration::from_secs(10);
 
+/// How much later than the API server a client may find a new pod behind a Service.
+/// <https://kubernetes.io/docs/reference/networking/virtual-ips/#minsyncperiod>
+const ROUTING_DELAY: Duration = Duration::from_secs(1);
+
 /// A little more than the default period of a probe.
 /// <https://kubernetes.io/docs/tasks/configure-pod-container/configure-liveness-readiness-startup-probes/>
 pub(super) const PROBE_PERIOD: Duration = Duration::from_secs(12);
@@ -423,7 +427,7 @@ fn write_pause_duration(run: &Run, has_route_held: bool) -> Option<Duration> {
     pause_until(run, *run.plan.outage()?.end())
 }
 
-/// The time from the start of the outage until a step was done.
+/// The time from the start of the outage until a step was done, and clients can reach a new pod.
 fn pause_until(run: &Run, last: usize) -> Option<Duration> {
     let first = *run.plan.outage()?.start();
     let at = |event: &JournalEvent| {
@@ -434,7 +438,16 @@ fn pause_until(run: &Run, last: usize) -> Option<Duration> {
     };
     let first = at(&JournalEvent::Began { step: first })?;
     let last = at(&JournalEvent::Done { step: last })?;
-    Duration::try_from(last.duration_since(first)).ok()
+    let measured = Duration::try_from(last.duration_since(first)).ok()?;
+    let has_new_pod = matches!(
+        run.plan.goal,
+        Goal::Exchange { .. } | Goal::Migrate { .. } | Goal::Restart { .. }
+    );
+    Some(if has_new_pod {
+        measured + ROUTING_DELAY
+    } else {
+        measured
+    })
 }
 
 /// The failure of a run whose StatefulSet was deleted, with the commands that remove what it has
