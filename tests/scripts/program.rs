@@ -11,6 +11,7 @@ use kubectl_stateful::engine::{
     Promotion, PromotionRequest, Rejoin, Removal, RemovalRequest, SwitchoverDetails,
     SwitchoverPath, separate_configurations,
 };
+use kubectl_stateful::execute;
 use kubectl_stateful::model::{
     Answer, Configuration, Known, Outcome, Pod as PodModel, Probe, ProbeOutput, Role, Verdict,
 };
@@ -58,9 +59,10 @@ impl StatefulSet {
             &model.containers[0].name,
             places,
         );
+        let timeout_seconds = u32::try_from(execute::PROBE_TIMEOUT.as_secs()).unwrap();
         let mut outputs: Vec<_> = probes
             .iter()
-            .map(|probe| self.start_probe(ordinal, probe, COMMAND_TIMEOUT_SECONDS)())
+            .map(|probe| self.start_probe(ordinal, probe, timeout_seconds)())
             .collect();
         separate_configurations(
             &mut outputs,
@@ -290,7 +292,7 @@ impl StatefulSet {
                 &request.candidate,
             )
         }) {
-            outputs.push(self.start_probe(from, &probe, COMMAND_TIMEOUT_SECONDS)());
+            outputs.push(self.start_probe(from, &probe, PROBE_TIMEOUT_SECONDS)());
         }
         outputs
     }
