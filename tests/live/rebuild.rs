@@ -340,9 +340,8 @@ fn a_backup_of_mariadb_that_loses_the_redo_log_is_resumed() {
 
     let stopped = db.try_run("rebuild SET-2");
     print_screen(&stopped.stderr);
-    let words: Vec<_> = stopped.stderr.split_whitespace().collect();
     assert!(
-        words.join(" ").contains("copied the redo log only from"),
+        stopped.stderr.contains("copied the redo log only from"),
         "{}",
         stopped.stderr
     );
