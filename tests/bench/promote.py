@@ -104,11 +104,13 @@ class Repmgr:
 class Method:
     title: str
     servers: object
-    # Switches from one member to another.
+    # Switches from one member to another. `promote` returns the pause that it has reported, in seconds.
     switch: object
     # Whether a lost write ends the benchmark.
     must_keep_writes: bool = False
     outages: list = dataclasses.field(default_factory=list)
+    # By how many seconds each reported pause has exceeded the outage.
+    margins: list = dataclasses.field(default_factory=list)
     lost: int = 0
 
 
@@ -128,12 +130,16 @@ def distant_kubeconfig(round_trip_ms, directory):
     return str(path)
 
 
+def reported_pause(output):
+    return float(re.search(r"writes paused for at most ([0-9.]+) s", output)[1])
+
+
 def promotions(args, title, servers, round_trips=ROUND_TRIPS_MS):
     """`promote` at each distance of the API server."""
 
     def promote(round_trip_ms):
         environment = {**os.environ, "KUBECONFIG": args.kubeconfigs[round_trip_ms]}
-        return lambda _from, to: run(args.plugin, "promote", servers.name, "--to", to, "--yes", env=environment)
+        return lambda _from, to: reported_pause(run(args.plugin, "promote", servers.name, "--to", to, "--yes", env=environment))
 
     for round_trip_ms in round_trips:
         yield Method(f"`promote`{title}, API server {round_trip_ms} ms away", servers, promote(round_trip_ms), True)
@@ -224,11 +230,13 @@ def measure(method):
     if client.stdout.readline() != "ready\n":
         raise SystemExit("the writer has not started")
     time.sleep(AROUND)
-    method.switch(old, new)
+    reported = method.switch(old, new)
     time.sleep(AROUND)
     result = json.loads(client.communicate()[0])
     outage = max(after - before for before, after in zip(result["times"], result["times"][1:]))
     method.outages.append(outage)
+    if reported is not None:
+        method.margins.append(reported - outage)
     method.lost += result["lost"]
     writes = f"{result['lost']} of {len(result['times']) - 1} writes lost"
     print(f"  {method.title}: {old} -> {new}: {outage:.3f} s, {writes}", file=sys.stderr, flush=True)
@@ -243,6 +251,10 @@ def show(engine, methods, runs):
         median = statistics.median(method.outages)
         seconds = " | ".join(f"{value:.3f}" for value in [min(method.outages), median, max(method.outages)])
         print(f"| {method.title} | {seconds} | {method.lost} |", flush=True)
+    print("\nThe reported pause minus the outage, which must not be negative:\n")
+    for method in methods:
+        if method.margins:
+            print(f"- {method.title}: {min(method.margins):.2f} to {max(method.margins):.2f} s", flush=True)
 
 
 def main():

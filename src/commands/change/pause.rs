@@ -6,7 +6,7 @@ use jiff::SignedDuration;
 use tokio::time::{Instant, timeout};
 
 use super::Change;
-use super::report::PROBE_PERIOD;
+use super::report::{PROBE_PERIOD, ROUTING_DELAY};
 use crate::analyze::{Analysis, Criteria};
 use crate::commands::journal_args::{resume_hint, undo_hint};
 use crate::execute::{ExecutionTarget, LiveCluster};
@@ -162,7 +162,7 @@ impl Change<'_> {
             };
             let elapsed = (self.context.now)().duration_since(since);
             if writes == Writes::Work {
-                return Duration::try_from(elapsed).ok();
+                return Some(Duration::try_from(elapsed).ok()? + ROUTING_DELAY);
             }
             if writes == Writes::Unknown || Instant::now() >= deadline {
                 let set = &undo.workload;

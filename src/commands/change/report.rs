@@ -28,9 +28,10 @@ use crate::view::{Screen, event, plan, refusal, restart};
 /// Without a terminal, a rolling restart reports only longer waits.
 pub(super) const BRIEF_WAIT: Duration = Duration::from_secs(10);
 
-/// How much later than the API server a client may find a new pod behind a Service.
+/// How much later than the API server a client may see the endpoints of a Service. Every reported
+/// outage includes it: a new selector, a new pod and a change of readiness all change endpoints.
 /// <https://kubernetes.io/docs/reference/networking/virtual-ips/#minsyncperiod>
-const ROUTING_DELAY: Duration = Duration::from_secs(1);
+pub(super) const ROUTING_DELAY: Duration = Duration::from_secs(1);
 
 /// A little more than the default period of a probe.
 /// <https://kubernetes.io/docs/tasks/configure-pod-container/configure-liveness-readiness-startup-probes/>
@@ -411,7 +412,7 @@ fn outage_clause(run: &Run, pause: Option<Duration>, has_route_held: bool) -> St
     clause
 }
 
-/// An upper bound of the write pause: the time from its first journal entry to its last.
+/// An upper bound of the write pause, from the times of its journal entries.
 fn write_pause_duration(run: &Run, has_route_held: bool) -> Option<Duration> {
     // In a failover, writes have stopped before the run.
     if matches!(run.plan.goal, Goal::Exchange { failover: true, .. }) {
@@ -427,7 +428,7 @@ fn write_pause_duration(run: &Run, has_route_held: bool) -> Option<Duration> {
     pause_until(run, *run.plan.outage()?.end())
 }
 
-/// The time from the start of the outage until a step was done, and clients can reach a new pod.
+/// The time from the start of the outage until a step was done, and clients can see its effect.
 fn pause_until(run: &Run, last: usize) -> Option<Duration> {
     let first = *run.plan.outage()?.start();
     let at = |event: &JournalEvent| {
@@ -439,15 +440,7 @@ fn pause_until(run: &Run, last: usize) -> Option<Duration> {
     let first = at(&JournalEvent::Began { step: first })?;
     let last = at(&JournalEvent::Done { step: last })?;
     let measured = Duration::try_from(last.duration_since(first)).ok()?;
-    let has_new_pod = matches!(
-        run.plan.goal,
-        Goal::Exchange { .. } | Goal::Migrate { .. } | Goal::Restart { .. }
-    );
-    Some(if has_new_pod {
-        measured + ROUTING_DELAY
-    } else {
-        measured
-    })
+    Some(measured + ROUTING_DELAY)
 }
 
 /// The failure of a run whose StatefulSet was deleted, with the commands that remove what it has

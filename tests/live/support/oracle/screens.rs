@@ -4,10 +4,6 @@ use std::time::Duration;
 
 use super::{Difference, Topic};
 
-/// kube-proxy on the node of the client updates its rules once a second.
-/// <https://kubernetes.io/docs/reference/networking/virtual-ips/#minsyncperiod>
-const ROUTING_DELAY: Duration = Duration::from_secs(1);
-
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Job {
     /// The primary responds, so the plan has to name each thing that changes.
@@ -81,7 +77,7 @@ impl Screens {
                 Duration::from_secs_f64(seconds.parse().expect("seconds"))
             })
             .max();
-        if measured <= reported.unwrap_or_default() + ROUTING_DELAY {
+        if measured <= reported.unwrap_or_default() {
             return None;
         }
 
@@ -169,7 +165,7 @@ fn only_a_warning_in_the_plan_announces_a_lost_setting() {
 fn a_pause_that_is_longer_than_reported_is_a_defect() {
     let output = "plan for db\n  writes pause\ndone; writes paused for\nat most 2.5 s\n";
     let screens = Screens::new(output, Job::Planned);
-    assert_eq!(screens.understated_pause(Duration::from_secs(3)), None);
-    let longer = screens.understated_pause(Duration::from_secs(4));
+    assert_eq!(screens.understated_pause(Duration::from_millis(2500)), None);
+    let longer = screens.understated_pause(Duration::from_millis(2501));
     assert!(!screens.announce(&longer.expect("a difference")));
 }
