@@ -76,6 +76,15 @@ pub(crate) fn start_with_data(fixture: &'static Fixture) -> StatefulSet {
     let set = StatefulSet::start(fixture);
     assert_eq!(redis_cli(&set, 0, "MSET a 1 b 2 c 3"), "OK");
     assert_eq!(redis_cli(&set, 0, "WAIT 2 5000"), "2");
+    // After a full synchronization, Redis ignores SIGTERM until it has written this file.
+    for ordinal in 1..3 {
+        eventually("the append-only file is written", || {
+            let info = redis_cli(&set, ordinal, "INFO persistence");
+            let is_written = info.contains("aof_rewrite_in_progress:0")
+                && info.contains("aof_rewrite_scheduled:0");
+            if is_written { Ok(()) } else { Err(info) }
+        });
+    }
     set
 }
 

@@ -37,7 +37,8 @@ fn restart_with(set: &mut StatefulSet, ordinal: usize, lines: &str) {
 
 fn start_with(lines: &str) -> StatefulSet {
     let mut set = start_with_data(&REDIS);
-    for ordinal in 0..3 {
+    // The master comes last: its restart begins another full synchronization of the replicas.
+    for ordinal in (0..3).rev() {
         restart_with(&mut set, ordinal, lines);
     }
     set.wait_until_all_replicate_from(0);
