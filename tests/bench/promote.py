@@ -242,6 +242,8 @@ def measure(method):
     print(f"  {method.title}: {old} -> {new}: {outage:.3f} s, {writes}", file=sys.stderr, flush=True)
     if result["lost"] and method.must_keep_writes:
         raise SystemExit("acknowledged writes are missing")
+    if reported is not None and reported < outage:
+        raise SystemExit(f"the reported pause of {reported} s is shorter than the outage")
 
 
 def show(engine, methods, runs):
@@ -251,10 +253,12 @@ def show(engine, methods, runs):
         median = statistics.median(method.outages)
         seconds = " | ".join(f"{value:.3f}" for value in [min(method.outages), median, max(method.outages)])
         print(f"| {method.title} | {seconds} | {method.lost} |", flush=True)
-    print("\nThe reported pause minus the outage, which must not be negative:\n")
-    for method in methods:
-        if method.margins:
-            print(f"- {method.title}: {min(method.margins):.2f} to {max(method.margins):.2f} s", flush=True)
+
+    reporting = [method for method in methods if method.margins]
+    if reporting:
+        print("\nThe reported pause minus the outage:\n")
+    for method in reporting:
+        print(f"- {method.title}: {min(method.margins):.2f} to {max(method.margins):.2f} s", flush=True)
 
 
 def main():
