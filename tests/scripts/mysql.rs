@@ -405,6 +405,26 @@ fn a_restart_of_the_fenced_mariadb_primary_stops_the_switchover() {
     );
 }
 
+/// The state of an old binary log can have the server ID of a replicated GTID, with a lower number.
+#[test]
+fn a_new_log_of_mariadb_that_ends_before_the_replicated_gtids_is_reported() {
+    let set = start_with_data(&MARIADB);
+    set.pods[0].sh("echo binlog.000001 >/var/lib/mysql/.kubectl-stateful-start");
+    let take_over_with = |logged: u32| {
+        sql(
+            &set,
+            0,
+            &format!(
+                "SET SESSION gtid_domain_id = 5, server_id = 7, gtid_seq_no = {logged}; FLUSH \
+                 HOSTS; SET GLOBAL gtid_strict_mode = OFF; SET GLOBAL gtid_slave_pos = '5-7-100'"
+            ),
+        );
+        set.run_operation(0, "mysql.take-over", &[], "").unwrap()
+    };
+    assert!(take_over_with(99).contains("lacks GTID 5-7-100"));
+    assert_eq!(take_over_with(100), "");
+}
+
 #[test]
 fn filters_are_refused() {
     let mysql =

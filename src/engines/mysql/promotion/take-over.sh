@@ -10,9 +10,15 @@ state=$(sql "SELECT @@GLOBAL.server_id, CONCAT(',', @@GLOBAL.gtid_binlog_state),
 set -- $state
 server_id=$1 logged=$2
 shift 2
+# Whether the log has reached the GTID $1. Its state has the last sequence number for each domain and server_id.
+is_logged() {
+  case $logged in *",${1%-*}-"*) ;; *) return 1 ;; esac
+  sequence=${logged#*",${1%-*}-"}
+  [ "${sequence%%,*}" -ge "${1##*-}" ]
+}
 for replicated; do
   case $replicated in *-"$server_id"-*) continue ;; esac
-  case $logged in *",${replicated%-*}-"*) continue ;; esac
+  if is_logged "$replicated"; then continue; fi
   ok "warning: the new binary log lacks GTID $replicated, and server_id has changed: if the primary restarts before a replica has followed it, that replica misses writes and needs a rebuild"
 done
 ok
