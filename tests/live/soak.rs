@@ -18,6 +18,9 @@ const JOBS_PER_SEED: usize = 5;
 /// A step is printed before it is journaled, so a fault without a delay would never hit its middle.
 const MAX_DELAY: Duration = Duration::from_millis(400);
 
+/// An undo, and the failover again.
+const MAX_FAILOVER_COMMANDS: usize = 2;
+
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Server {
     Postgres,
@@ -43,7 +46,8 @@ enum Task {
     Migrate,
     Rebuild,
     ScaleDown,
-    /// The node of the primary fails, and returns once writes work again.
+    /// The node of the primary fails, and returns once writes work again. Of the faults, only those
+    /// of the client apply to its failover.
     LoseNode,
 }
 
@@ -166,7 +170,7 @@ impl Soak<'_> {
             Migrate => format!("migrate {replica}"),
             Rebuild => format!("rebuild {replica}"),
             ScaleDown => format!("scale-down {set} --replicas 2"),
-            LoseNode => return self.lose_node(primary),
+            LoseNode => return self.lose_node(primary, fault, progress),
         };
         self.run_with_fault(&line, fault, progress);
         namespace.recover(set);
@@ -190,17 +194,38 @@ impl Soak<'_> {
         nodes.matches(&node).count() == 1
     }
 
-    fn lose_node(&self, primary: &str) -> String {
+    fn lose_node(&self, primary: &str, fault: Fault, progress: f64) -> String {
         let node = self.db.failing_node_of(primary);
         println!("! {} fails", node.name);
         let dead = node.kill();
         node.until_down();
-        let (failover, _) = self.db.type_command(&self.db.suggested("--failover"));
-        assert_eq!(failover.code, 0, "{failover:?}");
+        let line = self.db.suggested("--failover");
+        if matches!(fault, Fault::Kill | Fault::Interrupt) {
+            let answers = "--accept-loss any --allow node-off";
+            self.run_with_fault(&format!("{line} {answers}"), fault, progress);
+            self.finish_failover();
+        } else {
+            let (failover, _) = self.db.type_command(&line);
+            assert_eq!(failover.code, 0, "{failover:?}");
+        }
         self.db.until_written(1);
         drop(dead);
         self.db.namespace.recover(self.set);
         self.judge(Job::Failover, None, primary, "a lost node")
+    }
+
+    /// Types what `status` prints, while the node is still down.
+    fn finish_failover(&self) {
+        let namespace = &self.db.namespace;
+        let mut typed = Vec::new();
+        while let Some(printed) = namespace.next_failover_command(self.set) {
+            assert!(typed.len() < MAX_FAILOVER_COMMANDS, "a circle: {typed:#?}");
+            println!("$ {printed}");
+            let line = self.db.printed(&printed, "").expect("a plugin command");
+            let (result, _) = self.db.type_command(&line);
+            assert_eq!(result.code, 0, "{result:?}");
+            typed.push(line);
+        }
     }
 
     /// `progress` is the share of the steps before the fault.

@@ -148,6 +148,25 @@ impl Namespace {
         panic!("a dead end: {}", self.screen(set));
     }
 
+    /// Waits for the first change that `status` prints while writes are down or a run is
+    /// unfinished. `None` once there is a primary, and no such run.
+    #[track_caller]
+    pub(crate) fn next_failover_command(&self, set: &str) -> Option<String> {
+        eventually("a primary, or a command", || {
+            let report = self.try_report(set, &[])?;
+            let has_primary = report["head"]["primaries"]["value"][0].is_string();
+            let is_unfinished = problems(&report).any(|finding| {
+                finding["code"] == "writes-down" || finding["code"] == "unfinished-run"
+            });
+            if has_primary && !is_unfinished {
+                return Ok(None);
+            }
+            first_change(&report)
+                .map(Some)
+                .ok_or_else(|| short(&report))
+        })
+    }
+
     /// `None` once the database is healthy.
     #[track_caller]
     fn next_recovery_command(&self, set: &str) -> Option<String> {
