@@ -56,8 +56,7 @@ pub(crate) fn other_node(source: &str) -> String {
         .to_owned()
 }
 
-/// Migrates a member with its volume, and returns the result. On a busy machine the first attempt
-/// may be undone.
+/// Migrates a member with its volume, and returns the result.
 #[track_caller]
 pub(crate) fn migrate_member(namespace: &Namespace, member: &str, flags: &[&str]) -> String {
     require_mover();
@@ -65,20 +64,8 @@ pub(crate) fn migrate_member(namespace: &Namespace, member: &str, flags: &[&str]
     let source = Node::new(&place());
     // The node must be schedulable for other members.
     let _uncordoned = source.uncordoned_at_end();
-    let done = eventually(&format!("{member} on another node"), || {
-        let result = namespace.stateful(
-            &[
-                &["migrate", member, "--yes", "--max-downtime", "120s"],
-                flags,
-            ]
-            .concat(),
-        );
-        if result.code == 0 {
-            Ok(result)
-        } else {
-            Err(result.combined())
-        }
-    });
+    let command = ["migrate", member, "--yes", "--max-downtime", "120s"];
+    let done = namespace.changes(&[&command, flags].concat());
     assert_ne!(place(), source.name);
     done.stdout.trim().to_owned()
 }
