@@ -45,8 +45,11 @@ pub(super) fn suggest_switchover(
     }
     let snapshot = snapshot.around(&head.uid);
     let situation = Situation::new(&snapshot, &head.uid, container, criteria);
-    let candidates =
-        situation.and_then(|situation| planner::candidates(&situation, &Promote::default()).ok());
+    // With a primary for each shard, `promote` chooses no candidate by itself.
+    let Some(situation) = situation.filter(|situation| !situation.is_sharded()) else {
+        return;
+    };
+    let candidates = planner::candidates(&situation, &Promote::default());
     if candidates.iter().flatten().any(Candidate::is_eligible) {
         let switchover = Request::Promote {
             database: head.name.clone(),

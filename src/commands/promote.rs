@@ -20,9 +20,7 @@ use crate::engine::{AcceptedLoss, SwitchoverPath};
 use crate::execute::effects::network_policies;
 use crate::execute::preflight;
 use crate::failure::{Failure, FailureKind};
-use crate::model::{
-    NodeName, Overrides, PodName, Rule, Snapshot, Workload, WorkloadName, parse_ordinal,
-};
+use crate::model::{Overrides, PodName, Rule, Snapshot, Workload, WorkloadName, parse_ordinal};
 use crate::phrase::{Text, kubectl, text};
 use crate::plan::{Effect, Goal, Plan, Step, Timeout, WorkloadRef};
 use crate::planner::{
@@ -235,29 +233,6 @@ impl Args {
             step_timeout: self.step_timeout.map(to_timeout),
         }
     }
-}
-
-/// The best candidate on another node, for a primary that is migrated off its node.
-pub(super) fn replacement_primary(
-    situation: &Situation<'_>,
-    primary: &PodName,
-    node: &NodeName,
-) -> Option<PodName> {
-    if situation.is_sharded() {
-        return None;
-    }
-    // With only one replica, the old primary would not be safe to stop after the switchover either.
-    let found = candidates(situation, &default_switchover(primary)).ok()?;
-    if found.len() < 2 {
-        return None;
-    }
-
-    let is_elsewhere =
-        |candidate: &Candidate| candidate.row.node.as_ref().is_some_and(|own| own != node);
-    let best = found
-        .into_iter()
-        .find(|candidate| candidate.is_eligible() && is_elsewhere(candidate))?;
-    Some(best.row.pod)
 }
 
 /// Plans a promotion from a snapshot of the database.

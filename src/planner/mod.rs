@@ -61,7 +61,7 @@ pub use gitops::rollout_hold_note;
 pub use hold::why_pod_must_be_replaced;
 pub use migrate::{
     Cleanup, Migrate, Strategy, choose_volume, cleanup, members_with_leftovers, migrate,
-    migration_state,
+    migration_state, successor,
 };
 pub use pooler::holds_clients;
 pub use promote::checks::check_failover_permitted;

@@ -2,6 +2,7 @@
 
 use serde_json::Value;
 
+use crate::migrate::migrate_member;
 use crate::redis::{Writers, follows};
 use crate::restart::restart;
 use crate::support::{Namespace, codes, proves, row, rows, short, workload};
@@ -56,11 +57,14 @@ fn switchovers_and_scale_down_of_a_redis_cluster_lose_no_data() {
         report["head"]["cluster"],
         "cluster ok, 3 masters and 3 replicas, all slots served"
     );
+    // It would be rejected without a candidate.
+    assert!(!report.to_string().contains("stateful promote shard "));
     namespace.screen("shard");
     proves("a Redis Cluster is shown correctly, before and after its creation");
     switches_over(&namespace, &report);
     restart(&namespace, "shard", &["shard-0", "--allow", "redundancy"]);
     namespace.changes(&["promote", "shard", "--to", "shard-0", "--yes"]);
+    a_master_is_migrated(&namespace);
     a_replica_is_removed_and_added_again(&namespace);
     a_master_with_slots_is_not_removed(&namespace);
 }
@@ -105,6 +109,31 @@ fn switches_over(namespace: &Namespace, report: &Value) {
     until_follows(second, "shard-0");
     let safe = loops.end_without_loss(second, &["shard-0"], &|pod| WRITERS.read(namespace, pod));
     proves(format!("shard-0 -> {second}, and back with undo: {safe}"));
+}
+
+fn a_master_is_migrated(namespace: &Namespace) {
+    namespace.until("shard", "shard-0 as a master", is_healthy);
+    let id = valkey(namespace, "shard-0", &["CLUSTER", "MYID"]);
+    let refused = namespace.stateful(&["migrate", "shard-0", "--yes"]);
+    assert_eq!(refused.code, 4, "{refused:?}");
+    namespace.job(
+        &namespace
+            .printed(&refused.stderr, "promote")
+            .expect("a fix"),
+    );
+
+    // Each shard has only one replica.
+    let loops = WRITERS.begin(namespace, "shard-1", "-c -h 127.0.0.1", &["shard-0"]);
+    let done = migrate_member(namespace, "shard-0", &["--allow", "redundancy"]);
+    assert!(valkey(namespace, "shard-0", &["ROLE"]).starts_with("slave"));
+    loops.until_written(20);
+
+    namespace.job("cleanup shard");
+    namespace.job("promote shard --to shard-0");
+    namespace.until("shard", "shard-0 as a master again", is_healthy);
+    assert_eq!(valkey(namespace, "shard-0", &["CLUSTER", "MYID"]), id);
+    let safe = loops.end_without_loss("shard-0", &["shard-0"], &|pod| WRITERS.read(namespace, pod));
+    proves(format!("{done}; {safe}"));
 }
 
 fn a_replica_is_removed_and_added_again(namespace: &Namespace) {

@@ -2,6 +2,7 @@
 
 use serde_json::Value;
 
+use crate::migrate::a_primary_is_migrated;
 use crate::redis::{WRITERS, has_master, redis_cli};
 use crate::restart::restart;
 use crate::support::{
@@ -214,4 +215,36 @@ fn members_that_announce_services_and_ignore_the_lag_switch_over() {
     loops.until_written(20);
     assert!(redis_cli(&namespace, "node-0", "CONFIG GET min-replicas-max-lag").ends_with("\n0"));
     proves(loops.end_without_loss("node-1", &members, &|pod| WRITERS.read(&namespace, pod)));
+}
+
+#[test]
+fn a_master_is_migrated_with_its_sentinel() {
+    let namespace = Namespace::new("sentinel-migrate");
+    let members = ["node-0", "node-1", "node-2"];
+    namespace.start(&workload("redis-sentinel"), "node", 3);
+    namespace.until("node", "three sentinels", |report| {
+        is_healthy(report, "node-0")
+    });
+    redis_cli(&namespace, "node-0", "SET kept 1");
+    let master = "-h $(redis-cli -h node-2.node -p 26379 SENTINEL GET-MASTER-ADDR-BY-NAME mymaster \
+                  2>/dev/null | head -n 1)";
+    let loops = WRITERS.begin(&namespace, "node-2", master, &members);
+
+    a_primary_is_migrated(&namespace, "node", &|pod| {
+        redis_cli(&namespace, pod, "GET kept")
+    });
+    loops.until_written(20);
+    proves(loops.end_without_loss("node-0", &members, &|pod| WRITERS.read(&namespace, pod)));
+
+    // A former sentinel that stays in the list would count for the majority.
+    eventually("each sentinel lists the two other pods", || {
+        let listed = members.map(|pod| {
+            ["num-slaves", "num-other-sentinels"].map(|field| sentinel(&namespace, pod, field))
+        });
+        if listed.as_flattened().iter().all(|number| number == "2") {
+            Ok(())
+        } else {
+            Err(format!("{listed:?}"))
+        }
+    });
 }

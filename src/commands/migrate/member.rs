@@ -136,13 +136,13 @@ impl Member<'_> {
     /// primary, or stays the primary.
     pub(super) fn successor(&self, snapshot: &Snapshot) -> Result<Option<PodName>, Failure> {
         let situation = self.input.situation(snapshot, self.criteria)?;
-        if !situation.is_primary(self.pod) || self.request.overrides.allows(Rule::Primary) {
-            return Ok(None);
-        }
-        let Some(node) = situation.node_of(self.pod) else {
-            return Ok(None);
-        };
-        Ok(promote::replacement_primary(&situation, self.pod, node))
+        let switchover = promote::default_switchover(self.pod);
+        Ok(planner::successor(
+            &situation,
+            self.pod,
+            self.request,
+            &switchover,
+        ))
     }
 
     /// Shows the plan, asks, and runs it.

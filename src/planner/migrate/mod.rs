@@ -13,6 +13,7 @@ mod reattach;
 mod rebuild;
 mod recovery;
 mod strategy;
+mod switchover;
 mod target;
 #[cfg(test)]
 mod tests;
@@ -43,6 +44,7 @@ pub(super) use objections::{check_owner, recheck};
 pub(super) use rebuild::check_other_copies;
 pub(super) use recovery::are_new_volumes_unused;
 pub use recovery::migration_state;
+pub use switchover::successor;
 pub(super) use unreachable::is_unreachable;
 use volumes::{MemberVolume, MemberVolumes};
 

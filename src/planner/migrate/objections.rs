@@ -1,13 +1,12 @@
 //! Reasons not to migrate a member: its StatefulSet, other controllers, its volumes, its role.
 
-use super::{Destination, MemberVolumes, claims, fit, rebuild, target, unreachable};
+use super::{Destination, MemberVolumes, claims, fit, rebuild, switchover, target, unreachable};
 use crate::analyze::facts::PodState;
-use crate::model::{Code, EphemeralKind, NodeName, Objection, Overrides, Pdb, Pod, PodName, Rule};
-use crate::phrase::{Text, kubectl, text};
+use crate::model::{Code, EphemeralKind, NodeName, Objection, Pdb, Pod, PodName, Rule};
+use crate::phrase::{kubectl, text};
 use crate::plan::{Goal, Plan, Stage};
 use crate::planner::Situation;
 use crate::planner::objections::{check_autoscalers, check_not_deleting, check_rollout};
-use crate::planner::promote::why_primary_stays;
 use crate::planner::stop::{Disruption, may_stop};
 
 /// The properties of a migration that select its checks.
@@ -272,16 +271,6 @@ fn check_pdbs(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Option<O
     )
 }
 
-fn switchover_hint(situation: &Situation<'_>, primary: &PodName) -> Text {
-    if let Some(why) = why_primary_stays(situation, primary, &Overrides::default()) {
-        return text!("a switchover is not possible: {why}");
-    }
-    text!(
-        "{} shows whether a switchover is possible",
-        situation.command("promote", " --dry-run")
-    )
-}
-
 fn check_safe_to_stop(
     situation: &Situation<'_>,
     member: &MemberVolumes<'_>,
@@ -309,7 +298,7 @@ fn check_safe_to_stop(
         };
         objection
             .under(rule)
-            .fix(switchover_hint(situation, &member.row.pod))
+            .fix(switchover::hint(situation, member.row))
     };
     may_stop(situation, member.row, how, move_kind.is_demoted_first)
         .into_iter()
