@@ -95,7 +95,17 @@ pub fn scale_up(
             && !addition.is_cloned_by_template
             && fill(situation, &member, &mut addition, &mut plan);
         let mut found = addition.objections.clone();
-        found.extend(check_template_role(situation, is_filled));
+        if let Some(mut objection) = check_template_role(situation, is_filled) {
+            let ends_with_new_volumes = member.reuses_volume
+                && !addition.is_cloned_by_template
+                && can_fill(situation, &helper::plan_fill(situation, &pod))
+                && check_template_role(situation, true).is_none();
+            if ends_with_new_volumes {
+                objection =
+                    objection.fix("pass --delete-pvcs: new volumes get the role of a replica");
+            }
+            found.push(objection);
+        }
         if request.delete_pvcs {
             found.extend(directories::check_deletion(situation, &pod));
         } else {
@@ -150,6 +160,13 @@ pub fn scale_up(
     Ok(plan.with_step_timeout(request.step_timeout))
 }
 
+/// Whether the engine can make empty volumes those of a replica: by a copy, or by a resync.
+fn can_fill(situation: &Situation<'_>, rebuild: &Rebuild) -> bool {
+    let resyncs = rebuild.resynced_when.is_some()
+        && situation.engine.copies.follow_empty == FollowEmpty::Primary;
+    rebuild.objection.is_none() && (rebuild.clone.is_some() || resyncs)
+}
+
 /// Adds the steps that make the new volumes those of a replica, whatever the template does with
 /// empty ones. False if the engine has none.
 fn fill(
@@ -158,37 +175,21 @@ fn fill(
     addition: &mut Addition,
     plan: &mut Plan,
 ) -> bool {
-    let (before, clone, after) = match helper::plan_fill(situation, &member.name) {
-        Rebuild {
-            objection: None,
-            before,
-            clone: clone @ Some(_),
-            after,
-            note,
-            caveat,
-            ..
-        } => {
-            plan.notes.extend(note.map(Text::from));
-            plan.caveats.extend(caveat);
-            (before, clone, after)
-        }
+    let rebuild = helper::plan_fill(situation, &member.name);
+    if !can_fill(situation, &rebuild) {
+        return false;
+    }
+    let clone = rebuild.clone;
+    let (before, after) = if clone.is_some() {
+        plan.notes.extend(rebuild.note.map(Text::from));
+        plan.caveats.extend(rebuild.caveat);
+        (rebuild.before, rebuild.after)
+    } else if situation.topology.has_manual_roles() {
         // A replica that resyncs over the network is attached once it runs, by these steps or by
         // its failover manager.
-        Rebuild {
-            objection: None,
-            resynced_when: Some(_),
-            after,
-            ..
-        } if situation.engine.copies.follow_empty == FollowEmpty::Primary => (
-            Vec::new(),
-            None,
-            if situation.topology.has_manual_roles() {
-                after
-            } else {
-                Vec::new()
-            },
-        ),
-        _ => return false,
+        (Vec::new(), rebuild.after)
+    } else {
+        (Vec::new(), Vec::new())
     };
     let container = situation.server_container().unwrap_or_default();
     let steps = clone.iter().flat_map(|clone| {
