@@ -190,7 +190,7 @@ fn report_colocated(
         .filter(|_| code == Code::NodeShared)
         .map(|last| {
             let action = format!(
-                "move {} away; anti-affinity in the template prevents this",
+                "move {} away; required anti-affinity would keep them apart",
                 last.name
             );
             Remedy::new(
