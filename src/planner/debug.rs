@@ -468,7 +468,7 @@ fn stop_steps(
         plan.interim_notes.extend(situation.restart_note());
         plan.interim_notes.extend(situation.stop_notes(member));
         plan.interim_notes
-            .extend(redundancy_note(situation, member));
+            .extend(redundancy_note(situation, member, None));
     }
 
     let mut steps: Vec<Step> = Vec::new();

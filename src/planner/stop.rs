@@ -5,7 +5,7 @@ use super::Situation;
 use super::promote::why_primary_stays;
 use crate::analyze::facts::{PodState, Row};
 use crate::engine::FollowEmpty;
-use crate::model::{Code, EphemeralKind, Objection, Overrides, PodName, Role, Rule};
+use crate::model::{Code, EphemeralKind, Needs, Objection, Overrides, Part, PodName, Role, Rule};
 use crate::phrase::{Text, kubectl, text};
 
 const NEEDS_OTHERS: &str = "the other members must work without it while it is down";
@@ -128,11 +128,21 @@ fn unavoidable(situation: &Situation<'_>, row: &Row) -> Vec<Rule> {
     rules
 }
 
-/// A delayed replica is no substitute for the member that is `stopped`.
+/// Whether the database, or the shard of the member that is `stopped`, has only one replica. A
+/// delayed replica is no substitute for that member.
 fn has_one_replica(situation: &Situation<'_>, stopped: &PodName) -> bool {
+    if let Some(replicas) = replicas_of_shard(situation, stopped) {
+        return replicas.copies.len() == 1;
+    }
     let wanted = situation.database.rows.iter().filter(|row| row.wanted);
     let counts = |row: &&Row| row.pod == *stopped || !situation.topology.is_delayed(&row.pod);
     wanted.filter(counts).count() == 2
+}
+
+/// The replicas of the shard of which `replica` is one, also those that are down.
+fn replicas_of_shard<'s>(situation: &'s Situation<'_>, replica: &PodName) -> Option<&'s Part> {
+    let mut parts = situation.topology.parts.iter();
+    parts.find(|part| part.needs == Needs::Replica && part.name.is_some() && part.is_on(replica))
 }
 
 /// What clients notice while a member is down, if no other one can serve them.
@@ -159,11 +169,20 @@ pub fn outage_note(situation: &Situation<'_>, member: &PodName) -> Option<String
     ))
 }
 
-/// What the primary lacks while its only replica is down.
-pub fn redundancy_note(situation: &Situation<'_>, member: &PodName) -> Option<Text> {
-    let is_replica = situation.topology.member(member)?.role.value() == Some(&Role::Replica);
-    if !is_replica || !has_one_replica(situation, member) {
+/// What the primary lacks while its only replica is down. A `member` that is switched over first
+/// takes the place of its `successor` as that replica.
+pub fn redundancy_note(
+    situation: &Situation<'_>,
+    member: &PodName,
+    successor: Option<&PodName>,
+) -> Option<Text> {
+    let replica = successor.unwrap_or(member);
+    let is_replica = situation.topology.member(replica)?.role.value() == Some(&Role::Replica);
+    if !is_replica || !has_one_replica(situation, replica) {
         return None;
+    }
+    if replicas_of_shard(situation, replica).is_some() {
+        return Some("a shard with one replica has none while a member of it is down".into());
     }
     Some(text!("the primary has no replica while {member} is down"))
 }

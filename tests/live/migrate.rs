@@ -508,3 +508,36 @@ fn a_migration_survives_faults_at_every_request_and_command() {
         volume_watch.assert_never_at_risk()
     ));
 }
+
+#[test]
+fn a_primary_with_one_replica_switches_over_unless_commits_would_hang() {
+    let namespace = Namespace::new("migrate-pair");
+    let manifest = workload("postgres").replace("replicas: 3", "replicas: 2");
+    namespace.start(&manifest, "db", 2);
+    let require_standbys = |names: &str, state: &str| {
+        let setting = format!("ALTER SYSTEM SET synchronous_standby_names = '{names}'");
+        namespace.sql("db-0", &setting);
+        namespace.sql("db-0", "SELECT pg_reload_conf()");
+        namespace.until("db", state, |report| {
+            streams(row(report, "db-1")) && row(report, "db-1")["sync"] == state
+        });
+    };
+    let is_primary = |pod| namespace.sql(pod, "SELECT pg_is_in_recovery()").trim() == "f";
+
+    require_standbys("*", "sync");
+    namespace.refuses(&["migrate", "db-0", "--yes"], &["--allow downtime"]);
+    assert!(is_primary("db-0"));
+    proves("no switchover is made if the old primary would be the only synchronous standby");
+
+    require_standbys("", "async");
+    namespace.sql(
+        "db-0",
+        "CREATE TABLE written (n bigint PRIMARY KEY, through text)",
+    );
+    let writer = Writer::begin_through(&namespace, "db-1", "0 1");
+    let done = migrate_member(&namespace, "db-0", &[]);
+    writer.until_more();
+    assert!(is_primary("db-1") && !is_primary("db-0"));
+    assert_nothing_lost(&namespace, "db-1", &writer.end());
+    proves(format!("with one replica, and no override: {done}"));
+}

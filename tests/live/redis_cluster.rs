@@ -62,7 +62,7 @@ fn switchovers_and_scale_down_of_a_redis_cluster_lose_no_data() {
     namespace.screen("shard");
     proves("a Redis Cluster is shown correctly, before and after its creation");
     switches_over(&namespace, &report);
-    restart(&namespace, "shard", &["shard-0", "--allow", "redundancy"]);
+    restart(&namespace, "shard", &["shard-0"]);
     namespace.changes(&["promote", "shard", "--to", "shard-0", "--yes"]);
     a_master_is_migrated(&namespace);
     a_replica_is_removed_and_added_again(&namespace);
@@ -114,7 +114,8 @@ fn switches_over(namespace: &Namespace, report: &Value) {
 fn a_master_is_migrated(namespace: &Namespace) {
     namespace.until("shard", "shard-0 as a master", is_healthy);
     let id = valkey(namespace, "shard-0", &["CLUSTER", "MYID"]);
-    let refused = namespace.stateful(&["migrate", "shard-0", "--yes"]);
+    // Unlike `migrate`, `rebuild` does not switch over.
+    let refused = namespace.stateful(&["rebuild", "shard-0", "--yes"]);
     assert_eq!(refused.code, 4, "{refused:?}");
     namespace.job(
         &namespace
@@ -122,9 +123,8 @@ fn a_master_is_migrated(namespace: &Namespace) {
             .expect("a fix"),
     );
 
-    // Each shard has only one replica.
     let loops = WRITERS.begin(namespace, "shard-1", "-c -h 127.0.0.1", &["shard-0"]);
-    let done = migrate_member(namespace, "shard-0", &["--allow", "redundancy"]);
+    let done = migrate_member(namespace, "shard-0", &[]);
     assert!(valkey(namespace, "shard-0", &["ROLE"]).starts_with("slave"));
     loops.until_written(20);
 

@@ -26,6 +26,28 @@ fn sentinel(namespace: &Namespace, pod: &str, field: &str) -> String {
         .to_owned()
 }
 
+/// The option of `redis-cli` that connects to the master which the sentinel of a pod names.
+fn master_according_to(pod: &str) -> String {
+    format!(
+        "-h $(redis-cli -h {pod}.node -p 26379 SENTINEL GET-MASTER-ADDR-BY-NAME mymaster \
+         2>/dev/null | head -n 1)"
+    )
+}
+
+/// Waits until each sentinel lists exactly two replicas and two other sentinels.
+fn wait_for_sentinels(namespace: &Namespace, members: [&str; 3]) {
+    eventually("each sentinel lists the two other pods", || {
+        let listed = members.map(|pod| {
+            ["num-slaves", "num-other-sentinels"].map(|field| sentinel(namespace, pod, field))
+        });
+        if listed.as_flattened().iter().all(|number| number == "2") {
+            Ok(())
+        } else {
+            Err(format!("{listed:?}"))
+        }
+    });
+}
+
 /// Whether this member is the master, with two replicas and three sentinels.
 fn is_healthy(report: &Value, master: &str) -> bool {
     has_master(report, master) && report["head"]["cluster"] == "3 sentinels for mymaster, quorum 2"
@@ -119,17 +141,7 @@ fn a_replica_is_removed_and_added_again(namespace: &Namespace) {
     namespace.until("node", "node-read-1 is back", |report| {
         is_healthy(report, "node-0")
     });
-    eventually("the sentinels list node-read-1", || {
-        let listed = |pod| {
-            ["num-slaves", "num-other-sentinels"].map(|field| sentinel(namespace, pod, field))
-        };
-        let all = ["node-0", "node-read-0", "node-read-1"].map(listed);
-        if all.as_flattened().iter().all(|number| number == "2") {
-            Ok(())
-        } else {
-            Err(format!("{all:?}"))
-        }
-    });
+    wait_for_sentinels(namespace, ["node-0", "node-read-0", "node-read-1"]);
     proves("undo adds node-read-1 again, and every sentinel lists it");
 }
 
@@ -146,8 +158,7 @@ fn switches_over(namespace: &Namespace) {
         &["node-0 is the primary", "a member of another StatefulSet"],
     );
     let members = ["node-0", "node-read-0", "node-read-1"];
-    let master = "-h $(redis-cli -h node-read-1.node -p 26379 SENTINEL GET-MASTER-ADDR-BY-NAME \
-                  mymaster 2>/dev/null | head -n 1)";
+    let master = &master_according_to("node-read-1");
     let loops = WRITERS.begin(namespace, "node-0", master, &members);
     let turns = in_turns("node-0", "node-read-0", 2);
     for (from, to) in turns.iter().copied() {
@@ -200,8 +211,7 @@ fn members_that_announce_services_and_ignore_the_lag_switch_over() {
     namespace.until("node", "three sentinels", |report| {
         is_healthy(report, "node-0")
     });
-    let master = "-h $(redis-cli -h node-2.node -p 26379 SENTINEL GET-MASTER-ADDR-BY-NAME mymaster \
-                  2>/dev/null | head -n 1)";
+    let master = &master_according_to("node-2");
     let loops = WRITERS.begin(&namespace, "node-0", master, &members);
     namespace.changes(&["promote", "node", "--to", "node-1", "--yes"]);
     // The sentinels have not read the run ID of the new master yet.
@@ -226,8 +236,7 @@ fn a_master_is_migrated_with_its_sentinel() {
         is_healthy(report, "node-0")
     });
     redis_cli(&namespace, "node-0", "SET kept 1");
-    let master = "-h $(redis-cli -h node-2.node -p 26379 SENTINEL GET-MASTER-ADDR-BY-NAME mymaster \
-                  2>/dev/null | head -n 1)";
+    let master = &master_according_to("node-2");
     let loops = WRITERS.begin(&namespace, "node-2", master, &members);
 
     a_primary_is_migrated(&namespace, "node", &|pod| {
@@ -237,14 +246,5 @@ fn a_master_is_migrated_with_its_sentinel() {
     proves(loops.end_without_loss("node-0", &members, &|pod| WRITERS.read(&namespace, pod)));
 
     // A former sentinel that stays in the list would count for the majority.
-    eventually("each sentinel lists the two other pods", || {
-        let listed = members.map(|pod| {
-            ["num-slaves", "num-other-sentinels"].map(|field| sentinel(&namespace, pod, field))
-        });
-        if listed.as_flattened().iter().all(|number| number == "2") {
-            Ok(())
-        } else {
-            Err(format!("{listed:?}"))
-        }
-    });
+    wait_for_sentinels(&namespace, members);
 }

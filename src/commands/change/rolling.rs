@@ -481,14 +481,19 @@ impl Rolling<'_> {
 
 /// The note about the redundancy that the primary loses while a replica restarts.
 fn redundancy_note(situation: &Situation<'_>, action: &Action) -> Option<Text> {
-    let Action::Restart {
-        pod,
-        as_primary: false,
-    } = action
-    else {
-        return None;
-    };
-    planner::redundancy_note(situation, pod)
+    match action {
+        Action::Restart {
+            pod,
+            as_primary: false,
+        } => planner::redundancy_note(situation, pod, None),
+        Action::Switchover { from, to } => planner::redundancy_note(situation, from, to.as_ref()),
+        Action::Restart { .. }
+        | Action::Hold
+        | Action::CreatePod(_)
+        | Action::Release
+        | Action::Expand
+        | Action::Recreate => None,
+    }
 }
 
 /// The actions of a rolling restart that the user has confirmed, and that have not run yet.

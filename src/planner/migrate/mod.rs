@@ -414,7 +414,7 @@ fn eviction_notes(
         .into_iter()
         .chain(situation.restart_note())
         .chain(of_engine)
-        .chain(super::redundancy_note(situation, pod_name))
+        .chain(super::redundancy_note(situation, pod_name, None))
         .collect();
     if situation.workload.when_scaled == ClaimPolicy::Delete {
         notes

@@ -6,10 +6,11 @@ use crate::model::{Overrides, PodName, Rule};
 use crate::phrase::{Text, kubectl, text};
 use crate::planner::promote::why_primary_stays;
 use crate::planner::restart::replicas_of;
+use crate::planner::stop::{Disruption, may_stop};
 use crate::planner::{Candidate, Promote, Situation, candidates};
 
-/// The best candidate of `switchover` on another node than `member`. `None` if that member is no
-/// primary, or if it is migrated as the primary.
+/// The best candidate of `switchover`, which expects `member` as the primary, on another node.
+/// `None` if that member is no primary, or if it can only be migrated as the primary.
 pub fn successor(
     situation: &Situation<'_>,
     member: &PodName,
@@ -22,22 +23,28 @@ pub fn successor(
     let rows = &situation.database.rows;
     let primary = rows.iter().find(|row| row.pod == *member)?;
     let node = primary.node.as_ref()?;
+    // An elected leader has no replicas of its own, and moves without a switchover.
+    replicas_of(situation, primary).next()?;
 
-    let mut found = candidates(situation, switchover).ok()?;
-    found.retain(|candidate| {
-        replicas_of(situation, primary).any(|replica| replica.pod == candidate.row.pod)
-    });
-    // After the switchover, the member would be the last replica, which is not safe to stop.
-    if found.len() < 2 && !request.overrides.allows(Rule::LastReplica) {
-        return None;
-    }
+    let is_suitable = |candidate: &Candidate| {
+        candidate.is_eligible()
+            && candidate.row.node.as_ref().is_some_and(|own| own != node)
+            && is_dispensable(situation, &candidate.row, &request.overrides)
+    };
+    let ranked = candidates(situation, switchover).ok()?;
+    Some(ranked.into_iter().find(is_suitable)?.row.pod)
+}
 
-    let is_elsewhere =
-        |candidate: &Candidate| candidate.row.node.as_ref().is_some_and(|own| own != node);
-    let best = found
-        .into_iter()
-        .find(|candidate| candidate.is_eligible() && is_elsewhere(candidate))?;
-    Some(best.row.pod)
+/// Whether the primary can do without `replica`. The migrated member takes its place, so a
+/// switchover is in vain otherwise.
+fn is_dispensable(situation: &Situation<'_>, replica: &Row, overrides: &Overrides) -> bool {
+    let objections = overrides.remaining(may_stop(situation, replica, Disruption::Move, false));
+    !objections.iter().any(|objection| {
+        matches!(
+            objection.rule,
+            Rule::LastReplica | Rule::SyncStandby | Rule::InSync
+        )
+    })
 }
 
 /// The fix for a primary that has no [`successor`].

@@ -91,16 +91,15 @@ pub fn scale_up(
         };
         let mut addition =
             situation.with_answers(|answers| situation.engine.addition(answers, &member));
-        let is_filled = !member.reuses_volume
-            && !addition.is_cloned_by_template
-            && fill(situation, &member, &mut addition, &mut plan);
+        let rebuild = helper::plan_fill(situation, &pod);
+        let is_fillable = !addition.is_cloned_by_template && can_fill(situation, &rebuild);
+        let is_filled = is_fillable && !member.reuses_volume;
+        if is_filled {
+            fill(situation, &member, rebuild, &mut addition, &mut plan);
+        }
         let mut found = addition.objections.clone();
         if let Some(mut objection) = check_template_role(situation, is_filled) {
-            let ends_with_new_volumes = member.reuses_volume
-                && !addition.is_cloned_by_template
-                && can_fill(situation, &helper::plan_fill(situation, &pod))
-                && check_template_role(situation, true).is_none();
-            if ends_with_new_volumes {
+            if is_fillable && check_template_role(situation, true).is_none() {
                 objection =
                     objection.fix("pass --delete-pvcs: new volumes get the role of a replica");
             }
@@ -168,17 +167,14 @@ fn can_fill(situation: &Situation<'_>, rebuild: &Rebuild) -> bool {
 }
 
 /// Adds the steps that make the new volumes those of a replica, whatever the template does with
-/// empty ones. False if the engine has none.
+/// empty ones.
 fn fill(
     situation: &Situation<'_>,
     member: &AdditionRequest<'_>,
+    rebuild: Rebuild,
     addition: &mut Addition,
     plan: &mut Plan,
-) -> bool {
-    let rebuild = helper::plan_fill(situation, &member.name);
-    if !can_fill(situation, &rebuild) {
-        return false;
-    }
+) {
     let clone = rebuild.clone;
     let (before, after) = if clone.is_some() {
         plan.notes.extend(rebuild.note.map(Text::from));
@@ -208,7 +204,6 @@ fn fill(
             .chain(clone.into_iter().flat_map(|clone| clone.rejoined_when)),
         after,
     ));
-    true
 }
 
 /// The addition of one ordinal: the PVCs, the engine's preparation, the scale-up, the engine's
