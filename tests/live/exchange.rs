@@ -349,8 +349,7 @@ fn a_primary_that_cannot_start_with_the_other_volumes_returns_to_its_own() {
     let db = install(POSTGRES, "way-back", &postgres("local-path"));
     let (own, node) = (volume_of(&db, 0), db.node_of(1));
     db.kill_at("promote SET --to 1", "delete pod/db-1");
-    let cordoned = node.uncordoned_at_end();
-    db.kubectl(&format!("cordon {}", node.name));
+    let cordoned = node.cordon();
     let refused = db.try_run("undo SET");
     assert!(
         refused.code == 4 && refused.stderr.contains("--volume old"),
@@ -401,8 +400,7 @@ fn status_leads_back_if_the_node_of_the_candidate_fails_after_its_promotion() {
 fn the_primary_leaves_a_cordoned_node_and_the_candidate_rejoins_later() {
     let db = install(POSTGRES, "cordoned", &postgres("local-path"));
     let node = db.node_of(0);
-    let cordoned = node.uncordoned_at_end();
-    db.kubectl(&format!("cordon {}", node.name));
+    let cordoned = node.cordon();
     let done = db.run("promote SET --to 2");
     db.until_written(1);
     assert!(

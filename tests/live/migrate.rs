@@ -513,7 +513,11 @@ fn a_migration_survives_faults_at_every_request_and_command() {
 fn a_primary_with_one_replica_switches_over_unless_commits_would_hang() {
     let namespace = Namespace::new("migrate-pair");
     let manifest = workload("postgres").replace("replicas: 3", "replicas: 2");
+    // Both members get the same node.
+    let others = ["node-2", "node-3"].map(Node::new);
+    let cordoned = others.each_ref().map(Node::cordon);
     namespace.start(&manifest, "db", 2);
+    drop(cordoned);
     let require_standbys = |names: &str, state: &str| {
         let setting = format!("ALTER SYSTEM SET synchronous_standby_names = '{names}'");
         namespace.sql("db-0", &setting);
@@ -539,5 +543,7 @@ fn a_primary_with_one_replica_switches_over_unless_commits_would_hang() {
     writer.until_more();
     assert!(is_primary("db-1") && !is_primary("db-0"));
     assert_nothing_lost(&namespace, "db-1", &writer.end());
-    proves(format!("with one replica, and no override: {done}"));
+    proves(format!(
+        "with one replica on the same node, and no override: {done}"
+    ));
 }

@@ -7,9 +7,9 @@ use crate::phrase::{Text, kubectl, text};
 use crate::planner::promote::why_primary_stays;
 use crate::planner::restart::replicas_of;
 use crate::planner::stop::{Disruption, may_stop};
-use crate::planner::{Candidate, Promote, Situation, candidates};
+use crate::planner::{Promote, Situation, candidates};
 
-/// The best candidate of `switchover`, which expects `member` as the primary, on another node.
+/// The best candidate of `switchover`, which expects `member` as the primary.
 /// `None` if that member is no primary, or if it can only be migrated as the primary.
 pub fn successor(
     situation: &Situation<'_>,
@@ -26,13 +26,13 @@ pub fn successor(
     // An elected leader has no replicas of its own, and moves without a switchover.
     replicas_of(situation, primary).next()?;
 
-    let is_suitable = |candidate: &Candidate| {
-        candidate.is_eligible()
-            && candidate.row.node.as_ref().is_some_and(|own| own != node)
-            && is_dispensable(situation, &candidate.row, &request.overrides)
-    };
-    let ranked = candidates(situation, switchover).ok()?;
-    Some(ranked.into_iter().find(is_suitable)?.row.pod)
+    let mut found = candidates(situation, switchover).ok()?;
+    found.retain(|candidate| {
+        candidate.is_eligible() && is_dispensable(situation, &candidate.row, &request.overrides)
+    });
+    // The node is about to be cordoned, so a primary on it is the last choice.
+    found.sort_by_key(|candidate| candidate.row.node.as_ref() == Some(node));
+    Some(found.into_iter().next()?.row.pod)
 }
 
 /// Whether the primary can do without `replica`. The migrated member takes its place, so a

@@ -151,6 +151,13 @@ impl Node {
         Changed(self, cleanup)
     }
 
+    /// Cordons the node until the result is dropped.
+    #[track_caller]
+    pub(crate) fn cordon(&self) -> Cordoned<'_> {
+        run("kubectl", &["cordon", &self.name]).ok();
+        Cordoned(self)
+    }
+
     /// Uncordons the node.
     #[track_caller]
     pub(crate) fn uncordon(&self) {
