@@ -62,6 +62,8 @@ fn switchovers_and_scale_down_of_a_redis_cluster_lose_no_data() {
     namespace.screen("shard");
     proves("a Redis Cluster is shown correctly, before and after its creation");
     switches_over(&namespace, &report);
+    let plan = namespace.job("restart shard-0 --dry-run").combined();
+    assert!(plan.contains("a shard with one replica has none"), "{plan}");
     restart(&namespace, "shard", &["shard-0"]);
     namespace.changes(&["promote", "shard", "--to", "shard-0", "--yes"]);
     a_master_is_migrated(&namespace);
