@@ -518,22 +518,14 @@ fn a_primary_with_one_replica_switches_over_unless_commits_would_hang() {
     let cordoned = others.each_ref().map(Node::cordon);
     namespace.start(&manifest, "db", 2);
     drop(cordoned);
-    let require_standbys = |names: &str, state: &str| {
-        let setting = format!("ALTER SYSTEM SET synchronous_standby_names = '{names}'");
-        namespace.sql("db-0", &setting);
-        namespace.sql("db-0", "SELECT pg_reload_conf()");
-        namespace.until("db", state, |report| {
-            streams(row(report, "db-1")) && row(report, "db-1")["sync"] == state
+    let is_primary = |pod| namespace.sql(pod, "SELECT pg_is_in_recovery()").trim() == "f";
+    let until_standby = |pod, sync: &str| {
+        namespace.until("db", sync, |report| {
+            streams(row(report, pod)) && row(report, pod)["sync"] == sync
         });
     };
-    let is_primary = |pod| namespace.sql(pod, "SELECT pg_is_in_recovery()").trim() == "f";
 
-    require_standbys("*", "sync");
-    namespace.refuses(&["migrate", "db-0", "--yes"], &["--allow downtime"]);
-    assert!(is_primary("db-0"));
-    proves("no switchover is made if the old primary would be the only synchronous standby");
-
-    require_standbys("", "async");
+    until_standby("db-1", "async");
     namespace.sql(
         "db-0",
         "CREATE TABLE written (n bigint PRIMARY KEY, through text)",
@@ -545,5 +537,21 @@ fn a_primary_with_one_replica_switches_over_unless_commits_would_hang() {
     assert_nothing_lost(&namespace, "db-1", &writer.end());
     proves(format!(
         "with one replica on the same node, and no override: {done}"
+    ));
+
+    namespace.sql("db-1", "ALTER SYSTEM SET synchronous_standby_names = '*'");
+    namespace.sql("db-1", "SELECT pg_reload_conf()");
+    until_standby("db-0", "sync");
+    namespace.refuses(&["migrate", "db-1", "--yes"], &["--allow downtime"]);
+    assert!(is_primary("db-1"));
+    proves("no switchover is made if the old primary would be the only synchronous standby");
+
+    let writer = Writer::begin_through(&namespace, "db-0", "0 1");
+    let done = migrate_member(&namespace, "db-1", &["--allow", "downtime"]);
+    writer.until_more();
+    assert!(is_primary("db-1") && !is_primary("db-0"));
+    assert_nothing_lost(&namespace, "db-1", &writer.end());
+    proves(format!(
+        "with the override, it moves as the primary: {done}"
     ));
 }
