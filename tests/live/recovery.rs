@@ -282,10 +282,7 @@ fn loses_two_nodes(mut cluster: Cluster, stays: bool) {
 /// The first member stops, the others accept a write, and crash.
 fn all_stop(mut cluster: Cluster) {
     let nodes = [0, 1, 2].map(|ordinal| cluster.node_of(ordinal));
-    let cordoned = nodes.each_ref().map(Node::uncordoned_at_end);
-    for node in &nodes {
-        run("kubectl", &["cordon", &node.name]).ok();
-    }
+    let cordoned = nodes.each_ref().map(Node::cordon);
     cluster
         .namespace
         .kubectl(&["delete", "pod", &cluster.pod(0)])
