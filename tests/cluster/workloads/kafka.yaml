@@ -11,7 +11,7 @@ data:
     2@kafka-controller-2.kafka-controller:9093:07R5amHmR32VDA6jHkGbTA"
   KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS: "kafka-controller-0.kafka-controller:9093,\
     kafka-controller-1.kafka-controller:9093,kafka-controller-2.kafka-controller:9093"
-  # A new pod has a new address. The resident JVM of the tools has a security manager, and would cache the old one forever.
+  # A new pod has a new address. A JVM caches the old one for 30 s.
   JDK_JAVA_OPTIONS: -Dsun.net.inetaddr.ttl=1
   KAFKA_HEAP_OPTS: -Xmx256m -XX:TieredStopAtLevel=1 -XX:+UnlockDiagnosticVMOptions -XX:-BytecodeVerificationRemote
   KAFKA_CONTROLLER_LISTENER_NAMES: CONTROLLER
