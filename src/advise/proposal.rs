@@ -203,6 +203,8 @@ impl Checker<'_> {
             ),
             // Only a journal could object, and a snapshot has none.
             Request::Resume(_) | Request::Undo(_) | Request::EndPause(_) => Some(Vec::new()),
+            // The resources of a container are read only by the command.
+            Request::ResizeMemory { .. } => Some(Vec::new()),
             // A cleanup is not urgent: its command tells the user to wait.
             Request::Cleanup(_) => {
                 let objections =

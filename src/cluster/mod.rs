@@ -71,6 +71,7 @@ pub struct Cluster {
     traffic: Cell<Traffic>,
     pending: pending::PendingRequests,
     idle_shells: exec::IdleShells,
+    pub(crate) timeouts: exec::RecentTimeouts,
     passwords: exec::SharedPasswords,
     used_nodes: ownership::UsedNodes,
     former_nodes: ownership::FormerNodes,
@@ -116,6 +117,7 @@ impl Cluster {
             warnings: RefCell::default(),
             has_route_held: Cell::default(),
             idle_shells: exec::IdleShells::default(),
+            timeouts: exec::RecentTimeouts::default(),
             passwords: exec::SharedPasswords::default(),
         })
     }
@@ -146,6 +148,7 @@ impl Cluster {
             warnings: RefCell::default(),
             has_route_held: Cell::default(),
             idle_shells: exec::IdleShells::default(),
+            timeouts: exec::RecentTimeouts::default(),
             passwords: exec::SharedPasswords::default(),
         }
     }

@@ -7,8 +7,8 @@ use tokio::time::Instant;
 
 use super::Cluster;
 
-/// A request that takes longer is reported to the user.
-const SLOW_AFTER: Duration = Duration::from_secs(2);
+/// A request that takes longer is reported to the user. A tool that starts a JVM takes seconds.
+const SLOW_AFTER: Duration = Duration::from_secs(6);
 
 /// The requests without a response yet, oldest first.
 #[derive(Default)]
@@ -47,10 +47,10 @@ impl Drop for PendingRequest<'_> {
 }
 
 impl Cluster {
-    /// Reports the oldest request that has had no response for some time, for the progress line.
-    pub(crate) fn unresponsive_server(&self) -> Option<String> {
+    /// The recipient of the oldest request that has had no response for some time, and that time.
+    pub(crate) fn slowest_request(&self) -> Option<(String, Duration)> {
         let requests = self.pending.0.borrow();
         let (since, recipient) = requests.first()?;
-        (since.elapsed() >= SLOW_AFTER).then(|| format!("{recipient} does not respond"))
+        (since.elapsed() >= SLOW_AFTER).then(|| (recipient.clone(), since.elapsed()))
     }
 }

@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use itertools::Itertools;
 
-use super::members::{PendingProbe, members, send_probes};
+use super::members::members;
+use super::probes::{PendingProbe, send_probes};
 use super::{Probing, ReadRequest};
 use crate::analyze::{Analysis, Criteria};
 use crate::cluster::Cluster;
@@ -174,10 +175,8 @@ impl Logins {
                 && !engine.is_generic()
             {
                 let earlier = attempts.get(&pod.meta.uid).into_iter().flatten().join(";");
-                queries.push(PendingProbe {
-                    pod: pod.clone(),
-                    probe: engine.client_probe(pod, &container, &earlier),
-                });
+                let probe = engine.client_probe(pod, &container, &earlier);
+                queries.push(PendingProbe::of_member(snapshot, set, engine, pod, probe));
             }
         }
         queries

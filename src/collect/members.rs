@@ -1,35 +1,24 @@
 //! Queries that can be slow: volume usage from kubelets, and roles, lag and sessions from the
 //! databases.
 
-use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
 use std::hash::RandomState;
 use std::sync::LazyLock;
 use std::time::Duration;
 
 use futures_util::stream::{self, StreamExt};
-use tokio::time::Instant;
 
+use super::probes::{PendingProbe, SharedTimeout, is_node_down, send_probes};
 use super::{Collected, Probing, ReadRequest, read_recipients, shared_passwords, skipped_gap};
 use crate::analyze::{Criteria, group_by_links};
 use crate::cluster::{Cluster, ClusterError};
 use crate::engine::{FirstLogin, separate_configurations};
 use crate::engines;
 use crate::model::{
-    Answer, ContainerName, Database, Gap, Namespace, NodeName, Obstacle, Pod, Probe, ProbeOutput,
-    RecipientKind, Resource, Script, Snapshot, Uid, Workload, split_ordinal,
+    ContainerName, Database, Gap, Namespace, NodeName, Pod, RecipientKind, Resource, Script,
+    Snapshot, Uid, Workload, split_ordinal,
 };
-
-/// The timeout of the second attempt to read a configuration.
-const CONFIGURATION_TIMEOUT: Duration = Duration::from_secs(20);
-
-/// How many members of a namespace are queried concurrently. Each query holds a connection of the
-/// API server and of a kubelet.
-const MAX_CONCURRENT_PROBES: usize = 16;
-
-/// How many namespaces are queried concurrently. Each has its own connections, so that members that
-/// hang in one namespace do not keep the others from being queried.
-const MAX_CONCURRENT_NAMESPACES: usize = 4;
 
 /// How many kubelets are queried concurrently.
 const MAX_CONCURRENT_KUBELETS: usize = 16;
@@ -37,51 +26,11 @@ const MAX_CONCURRENT_KUBELETS: usize = 16;
 /// The timeout of a kubelet for the usage of its volumes.
 const KUBELET_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// After this many timeouts without any response, the remaining queries are skipped: there may be
-/// hundreds of them.
-const MAX_CONSECUTIVE_TIMEOUTS: u32 = 2;
-
-/// The memory for the answers of all members of a namespace.
-const MAX_KEPT_BYTES: usize = 256 << 20;
-
-/// Answers up to this size are always kept.
-const SMALL_ANSWER_BYTES: usize = 64 << 10;
+/// How often the progress line is updated.
+const TICK: Duration = Duration::from_secs(1);
 
 /// The key of the digests of configured values. It never leaves this process.
 static DIGEST_KEY: LazyLock<RandomState> = LazyLock::new(RandomState::new);
-
-/// The timeouts of a group of similar queries: one for each, and one for the group while nothing
-/// responds.
-struct SharedTimeout {
-    timeout: Duration,
-    /// The time of the last response, including errors.
-    last_answer: Cell<Instant>,
-}
-
-impl SharedTimeout {
-    fn new(timeout: Duration) -> Self {
-        Self {
-            timeout,
-            last_answer: Cell::new(Instant::now()),
-        }
-    }
-
-    /// Waits for one response; `Err` is the reason why the query was skipped.
-    async fn wait<T>(&self, answer: impl Future<Output = T>) -> Result<T, String> {
-        let group_timeout = self.timeout * MAX_CONSECUTIVE_TIMEOUTS;
-        if self.last_answer.get().elapsed() >= group_timeout {
-            return Err(format!(
-                "not queried: no response to other queries for {group_timeout:?}"
-            ));
-        }
-        let requested = Instant::now();
-        let answer = answer.await;
-        if requested.elapsed() < self.timeout {
-            self.last_answer.set(Instant::now());
-        }
-        Ok(answer)
-    }
-}
 
 /// Queries kubelets for volume usage, and databases for roles, lag and sessions. A query that fails
 /// never fails the whole: it becomes a gap or a failed answer.
@@ -174,12 +123,42 @@ async fn probe_selected(
         .filter_map(|(_, pod)| pod.node.clone())
         .collect();
     progress(&format!("querying {}", describe_targets(&queries, &nodes)));
-    let (usage, probes) = tokio::join!(
-        read_usage(cluster, request, nodes),
-        run_probes(cluster, request, &snapshot.workloads, queries)
-    );
+    let read = async {
+        tokio::join!(
+            read_usage(cluster, request, nodes),
+            run_probes(cluster, request, &snapshot.workloads, queries)
+        )
+    };
+    let (usage, probes) = tokio::select! {
+        answers = read => answers,
+        never = report_slow_requests(cluster, progress) => match never {},
+    };
     snapshot.merge(usage);
     snapshot.merge(probes);
+}
+
+async fn report_slow_requests(cluster: &Cluster, progress: &dyn Fn(&str)) -> Infallible {
+    loop {
+        tokio::time::sleep(TICK).await;
+        if let Some((recipient, waited)) = cluster.slowest_request() {
+            let seconds = waited.as_secs();
+            progress(&format!("waiting for {recipient} to respond ({seconds}s)"));
+        }
+    }
+}
+
+/// Gives the members that have timed out on a working node their full time in the next read.
+/// Returns whether there are any.
+pub(crate) fn forget_timeouts(cluster: &Cluster, snapshot: &Snapshot) -> bool {
+    let mut has_any = false;
+    for (_, pod) in members(snapshot).filter(|(_, pod)| !is_node_down(snapshot, pod)) {
+        for output in &snapshot.probes {
+            if output.pod_uid == pod.meta.uid {
+                has_any |= cluster.timeouts.remove(&pod.meta.uid, &output.id);
+            }
+        }
+    }
+    has_any
 }
 
 /// Reads the volume usage from the kubelets of the members' nodes.
@@ -201,7 +180,7 @@ async fn read_usage(
                 ClusterError::TimedOut(format!("{KUBELET_TIMEOUT:?} from the kubelet of {node}"))
             };
             shared_timeout
-                .wait(fetch)
+                .wait(KUBELET_TIMEOUT, fetch)
                 .await?
                 .map_err(timed_out)
                 .flatten()
@@ -247,25 +226,6 @@ pub(crate) fn members(snapshot: &Snapshot) -> impl Iterator<Item = (&Workload, &
         .filter_map(move |pod| Some((*sets.get(&pod.meta.controller()?.uid)?, pod)))
 }
 
-/// A query to be sent.
-#[derive(Clone)]
-pub(super) struct PendingProbe {
-    pub(super) pod: Pod,
-    pub(super) probe: Probe,
-}
-
-impl PendingProbe {
-    /// Adds the start of its client to the timeout of a query.
-    fn timeout(&self, of_query: Duration) -> Duration {
-        let engine = engines::by_name(self.probe.id);
-        of_query + Duration::from_secs(engine.map_or(0, |engine| engine.client_start_seconds))
-    }
-
-    fn has_output(&self, output: &ProbeOutput) -> bool {
-        output.pod_uid == self.pod.meta.uid && output.id == self.probe.id
-    }
-}
-
 /// Queries only the databases of the selected StatefulSets.
 pub(super) async fn probe_databases(
     cluster: &Cluster,
@@ -300,7 +260,7 @@ async fn run_probes(
         })
         .cloned()
         .collect();
-    let mut snapshot = Box::pin(send_patiently(cluster, request, queries)).await;
+    let mut snapshot = Box::pin(send_probes(cluster, request, queries)).await;
 
     let lacking = Box::pin(shared_passwords::share(
         cluster,
@@ -312,7 +272,7 @@ async fn run_probes(
     snapshot
         .probes
         .retain(|output| !lacking.iter().any(|query| query.has_output(output)));
-    snapshot.merge(Box::pin(send_patiently(cluster, request, lacking)).await);
+    snapshot.merge(Box::pin(send_probes(cluster, request, lacking)).await);
 
     let mut by_namespace: BTreeMap<Namespace, Vec<PendingProbe>> = BTreeMap::new();
     for mut query in repeatable {
@@ -343,162 +303,9 @@ async fn run_probes(
             repeated.push(query);
         }
     }
-    snapshot.merge(Box::pin(send_patiently(cluster, request, repeated)).await);
+    snapshot.merge(Box::pin(send_probes(cluster, request, repeated)).await);
     separate_configurations(&mut snapshot.probes, &*DIGEST_KEY);
     snapshot
-}
-
-/// Like [`send_probes`], but a plan gives slow queries of the configuration more time: it can carry
-/// only the entries that it knows. If a member does not respond, a failover may be due, which needs
-/// none.
-async fn send_patiently(
-    cluster: &Cluster,
-    request: &ReadRequest,
-    mut queries: Vec<PendingProbe>,
-) -> Snapshot {
-    if !request.preconditions {
-        return Box::pin(send_probes(cluster, request, queries)).await;
-    }
-
-    let mut snapshot = Box::pin(send_probes(cluster, request, queries.clone())).await;
-    let has_failed = |output: &ProbeOutput| matches!(output.answer, Answer::Failed(_));
-    let is_cut_off = |output: &ProbeOutput| match &output.answer {
-        Answer::Ended { stdout, .. } => stdout.ends_with(Script::CUT_OFF),
-        Answer::Failed(_) => false,
-    };
-    // A drain reads the databases of many namespaces.
-    let may_fail_over = |output: &ProbeOutput| {
-        let mut others = snapshot.probes.iter();
-        others.any(|other| other.namespace == output.namespace && has_failed(other))
-    };
-    queries.retain(|query| {
-        snapshot
-            .probes
-            .iter()
-            .any(|output| query.has_output(output) && is_cut_off(output) && !may_fail_over(output))
-    });
-    if queries.is_empty() {
-        return snapshot;
-    }
-
-    let patient = ReadRequest {
-        probe: Probing::Within(CONFIGURATION_TIMEOUT),
-        ..request.clone()
-    };
-    for second in Box::pin(send_probes(cluster, &patient, queries))
-        .await
-        .probes
-    {
-        let is_same =
-            |first: &&mut ProbeOutput| first.pod_uid == second.pod_uid && first.id == second.id;
-        // A second attempt that fails must not discard the role that the first one has read.
-        if has_required_part(&second.answer)
-            && let Some(first) = snapshot.probes.iter_mut().find(is_same)
-        {
-            *first = second;
-        }
-    }
-    snapshot
-}
-
-pub(super) async fn send_probes(
-    cluster: &Cluster,
-    request: &ReadRequest,
-    queries: Vec<PendingProbe>,
-) -> Snapshot {
-    let mut snapshot = Snapshot::default();
-    let timeout = match &request.probe {
-        Probing::Within(timeout) | Probing::Repeatedly(timeout) => *timeout,
-        Probing::No(why) => {
-            snapshot.record_gap(skipped_gap(Resource::Probes, why));
-            return snapshot;
-        }
-    };
-    let shared_timeout = SharedTimeout::new(timeout);
-    let mut by_namespace: BTreeMap<_, Vec<PendingProbe>> = BTreeMap::new();
-    for query in queries {
-        let namespace = query.pod.meta.namespace.clone();
-        by_namespace.entry(namespace).or_default().push(query);
-    }
-    snapshot.probes = stream::iter(by_namespace.into_values())
-        .map(|queries| probe_namespace(cluster, request, queries, &shared_timeout))
-        .buffer_unordered(MAX_CONCURRENT_NAMESPACES)
-        .concat()
-        .await;
-    snapshot
-}
-
-async fn probe_namespace(
-    cluster: &Cluster,
-    request: &ReadRequest,
-    queries: Vec<PendingProbe>,
-    shared_timeout: &SharedTimeout,
-) -> Vec<ProbeOutput> {
-    let kept_bytes = Cell::new(0);
-    stream::iter(queries)
-        .map(async |query| {
-            let PendingProbe { pod, probe } = &query;
-            let timeout = query.timeout(shared_timeout.timeout);
-            let answer = if let Probing::Repeatedly(_) = request.probe {
-                shared_timeout
-                    .wait(cluster.exec_repeatedly(pod, probe, timeout))
-                    .await
-            } else {
-                shared_timeout
-                    .wait(cluster.probe(&pod.meta.namespace, &pod.name(), probe, timeout))
-                    .await
-            };
-            let answer = answer.unwrap_or_else(|why| Ok(Answer::Failed(why)));
-            // Slow clients and configurations must not keep the remaining members from being
-            // queried.
-            let has_succeeded = matches!(answer, Ok(Answer::Ended { exit_code: 0, .. }));
-            if has_succeeded || answer.as_ref().is_ok_and(has_required_part) {
-                shared_timeout.last_answer.set(Instant::now());
-            }
-            output(
-                &query,
-                answer.map(|answer| within_budget(without_failed_option(answer), &kept_bytes)),
-            )
-        })
-        .buffer_unordered(MAX_CONCURRENT_PROBES)
-        .collect()
-        .await
-}
-
-/// Whether a probe has reached its optional part, and so has printed the role.
-fn has_required_part(answer: &Answer) -> bool {
-    matches!(answer, Answer::Ended { stdout, .. } if stdout.contains(Script::OPTIONAL_PART))
-}
-
-/// Keeps the role from a probe that was killed in its optional part, by `timeout` or for its
-/// memory.
-fn without_failed_option(answer: Answer) -> Answer {
-    if let Answer::Ended {
-        exit_code, stdout, ..
-    } = &answer
-        && *exit_code != 0
-        && let Some(required) = Script::cut_off(stdout)
-    {
-        return required;
-    }
-    answer
-}
-
-/// Drops large answers once those of all members exceed [`MAX_KEPT_BYTES`]. Small ones are kept, so
-/// that the pods of one database cannot hide the state of all others.
-fn within_budget(answer: Answer, kept_bytes: &Cell<usize>) -> Answer {
-    let Answer::Ended { stdout, stderr, .. } = &answer else {
-        return answer;
-    };
-    let bytes = stdout.len() + stderr.len();
-    if bytes > SMALL_ANSWER_BYTES && kept_bytes.get() + bytes > MAX_KEPT_BYTES {
-        return Answer::Failed(format!(
-            "the output of all members is larger than {} MiB",
-            MAX_KEPT_BYTES >> 20
-        ));
-    }
-    kept_bytes.set(kept_bytes.get() + bytes);
-    answer
 }
 
 /// Up to this number, pods are listed by name.
@@ -514,19 +321,6 @@ fn describe_targets(queries: &[PendingProbe], nodes: &BTreeSet<NodeName>) -> Str
         [] => format!("the kubelets of {} nodes", nodes.len()),
         few if few.len() <= MAX_LISTED_NAMES => few.join(", "),
         many => format!("{} pods", many.len()),
-    }
-}
-
-fn output(query: &PendingProbe, answer: Result<Answer, Obstacle>) -> ProbeOutput {
-    let answer = answer
-        .and_then(|answer| Obstacle::of(&answer, &query.probe.container).map_or(Ok(answer), Err));
-    ProbeOutput {
-        namespace: query.pod.meta.namespace.clone(),
-        pod: query.pod.name(),
-        pod_uid: query.pod.meta.uid.clone(),
-        id: query.probe.id.to_owned(),
-        obstacle: answer.as_ref().err().cloned(),
-        answer: answer.unwrap_or_else(Answer::from),
     }
 }
 
@@ -557,10 +351,9 @@ fn pending_probes(snapshot: &Snapshot, request: &ReadRequest) -> Vec<PendingProb
                 rejected.state_of(pod).pass_to(probe);
             }
         }
-        queries.extend(probes.into_iter().map(|probe| PendingProbe {
-            pod: pod.clone(),
-            probe,
-        }));
+        for probe in probes {
+            queries.push(PendingProbe::of_member(snapshot, set, engine, pod, probe));
+        }
     }
     // Lower ordinals first: if all members of one system hang, the others are still queried in
     // time.
@@ -571,41 +364,4 @@ fn pending_probes(snapshot: &Snapshot, request: &ReadRequest) -> Vec<PendingProb
 /// The ordinal at the end of the name of a pod.
 fn ordinal(pod: &Pod) -> Option<u32> {
     split_ordinal(&pod.meta.name).map(|(_, ordinal)| ordinal)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_probe_that_is_killed_in_its_optional_part_keeps_its_role() {
-        let ended = |exit_code, stdout: &str| Answer::Ended {
-            exit_code,
-            stdout: stdout.to_owned(),
-            stderr: String::new(),
-        };
-        assert_eq!(
-            without_failed_option(ended(137, "primary\n== configuration\nsetting")),
-            ended(0, "primary\n== configuration\n== cut off\n")
-        );
-        assert_eq!(
-            without_failed_option(ended(137, "prim")),
-            ended(137, "prim")
-        );
-    }
-
-    #[test]
-    fn only_small_answers_are_kept_once_the_memory_is_used_up() {
-        let answer = |bytes| Answer::Ended {
-            exit_code: 0,
-            stdout: "x".repeat(bytes),
-            stderr: String::new(),
-        };
-        let kept_bytes = Cell::new(MAX_KEPT_BYTES - (1 << 20));
-        let is_kept = |bytes| within_budget(answer(bytes), &kept_bytes) == answer(bytes);
-        assert_eq!(
-            [1 << 20, 1 << 20, 1 << 10].map(is_kept),
-            [true, false, true]
-        );
-    }
 }

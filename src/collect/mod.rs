@@ -10,6 +10,7 @@ mod members;
 mod migration;
 mod permissions;
 mod poolers;
+mod probes;
 mod recipients;
 mod shared_passwords;
 
@@ -38,12 +39,13 @@ pub use clients::RejectedLogins;
 pub use data_loss::measure_data_loss;
 pub use deployments::read_deployments;
 pub use diagnostics::{Diagnostics, read_diagnostics};
-pub(crate) use members::members;
 use members::probe_databases;
 pub use members::probe_members;
+pub(crate) use members::{forget_timeouts, members};
 use migration::{read_attachments, read_unreachable_nodes};
 pub(crate) use permissions::is_allowed;
 pub use permissions::review_volume_access;
+pub(crate) use probes::SHORT_PROBE_TIMEOUT;
 pub(crate) use recipients::read_recipients;
 
 /// The label of all pods of StatefulSets, and of few others: it lets the server filter them.

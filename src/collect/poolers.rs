@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::members::PendingProbe;
+use super::probes::PendingProbe;
 use super::{Collected, Keep, POD_LABEL, ReadRequest, read};
 use crate::analyze::facts::poolers::{proxy, proxy_kind};
 use crate::analyze::is_for_writes;
@@ -110,10 +110,7 @@ pub(super) fn pending_probes(snapshot: &Snapshot, request: &ReadRequest) -> Vec<
     });
     let of_pgbouncer = of_pgbouncer
         .filter(|(pod, _)| is_new(pod))
-        .map(|(pod, container)| PendingProbe {
-            pod: pod.clone(),
-            probe: pgbouncer::probe(container),
-        });
+        .map(|(pod, container)| PendingProbe::new(snapshot, pod, pgbouncer::probe(container)));
     let through_pgpool = pooled(snapshot, request).filter_map(|set| {
         let service = proxy(snapshot, set).filter(|service| service.host().ends_with("pgpool"))?;
         let pod = snapshot
@@ -122,10 +119,8 @@ pub(super) fn pending_probes(snapshot: &Snapshot, request: &ReadRequest) -> Vec<
             .find(|pod| pod.is_ready())?;
         let engine = engines::recognise(set, request.engine.as_deref()).0;
         let container = engines::container(engine, set, pod, request.container.as_deref())?;
-        Some(PendingProbe {
-            pod: pod.clone(),
-            probe: pgpool::probe(&container, &service),
-        })
+        let probe = pgpool::probe(&container, &service);
+        Some(PendingProbe::new(snapshot, pod, probe))
     });
     of_pgbouncer.chain(through_pgpool).collect()
 }

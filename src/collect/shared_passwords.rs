@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 
-use super::members::PendingProbe;
+use super::probes::PendingProbe;
 use crate::cluster::Cluster;
 use crate::engines;
 use crate::model::{Answer, Obstacle, ProbeOutput, Workload};

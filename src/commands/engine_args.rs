@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::plan_input::PlanInput;
+use super::plan_input::{PlanInput, to_timeout};
 use crate::analyze::Criteria;
 use crate::cluster::{Scope, parse_duration};
 use crate::collect::{Probing, ReadRequest};
@@ -10,12 +10,16 @@ use crate::execute::PROBE_TIMEOUT;
 use crate::model::{Namespace, WorkloadName};
 use crate::plan::Timeout;
 
+/// The timeout of a query for a command that only looks. It can show the other members without the
+/// answer, so it waits less than a plan does.
+const STATUS_PROBE_TIMEOUT: Duration = Duration::from_secs(20);
+
 /// Which engine is queried, in which container and with which timeout.
 #[derive(Clone, Debug, clap::Args)]
 pub struct EngineArgs {
-    /// Timeout of each query to the database in a pod
-    #[arg(long, value_name = "TIME", default_value = "5s", value_parser = parse_duration)]
-    pub(super) probe_timeout: Duration,
+    /// Timeout of each query to the database in a pod [default: 1m for a change, else 20s]
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    probe_timeout: Option<Duration>,
     /// Database engine of the StatefulSet [default: detected]
     #[arg(long, value_name = "ENGINE", value_parser = super::engine_parser())]
     pub engine: Option<String>,
@@ -31,7 +35,7 @@ impl EngineArgs {
         PlanInput {
             name: name.clone(),
             namespace: None,
-            probe_timeout: self.probe_timeout,
+            probe_timeout: self.timeout_for_change(),
             container,
             attachments: false,
             usage: true,
@@ -48,12 +52,14 @@ impl EngineArgs {
         }
     }
 
-    /// The timeout of queries between steps, if it is longer than the default.
+    /// The timeout of each query for a plan.
+    pub(super) fn timeout_for_change(&self) -> Duration {
+        self.probe_timeout.unwrap_or(PROBE_TIMEOUT)
+    }
+
+    /// The timeout of queries between steps, if the user has set one.
     pub(super) fn probe_timeout(&self) -> Option<Timeout> {
-        if self.probe_timeout <= PROBE_TIMEOUT {
-            return None;
-        }
-        Some(Timeout::seconds(self.probe_timeout.as_secs()))
+        self.probe_timeout.map(to_timeout)
     }
 
     /// The criteria of the analysis.
@@ -86,7 +92,7 @@ impl ProbeArgs {
         match skip_reason {
             _ if self.no_probe => Probing::No("not queried (--no-probe)".to_owned()),
             Some(why) => Probing::No(why.to_owned()),
-            None => Probing::Within(self.engine.probe_timeout),
+            None => Probing::Within(self.engine.probe_timeout.unwrap_or(STATUS_PROBE_TIMEOUT)),
         }
     }
 }

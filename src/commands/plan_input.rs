@@ -1,5 +1,6 @@
 //! The StatefulSet that a command changes.
 
+use std::cell::Cell;
 use std::fmt::Display;
 use std::time::Duration;
 
@@ -11,8 +12,8 @@ use super::names::{find_one, look_elsewhere};
 use crate::analyze::{Criteria, group_by_objects};
 use crate::cluster::{Cluster, ClusterError, Scope};
 use crate::collect::{
-    Collected, Keep, Probing, ReadRequest, probe_members, read_cluster, read_part,
-    read_statefulsets,
+    Collected, Keep, Probing, ReadRequest, SHORT_PROBE_TIMEOUT, forget_timeouts, probe_members,
+    read_cluster, read_part, read_statefulsets,
 };
 use crate::engine::Places;
 use crate::execute::PROBE_TIMEOUT;
@@ -103,6 +104,27 @@ impl PlanInput {
         Ok(self.collect(context, cluster, criteria).await?.snapshot)
     }
 
+    /// Like [`Self::read`], without a long wait for the failed primary, now or in the next reads:
+    /// clients cannot write meanwhile. If several members are silent, some may only be slow.
+    pub(super) async fn read_for_failover(
+        &self,
+        context: &Context,
+        cluster: &Cluster,
+        criteria: &Criteria,
+    ) -> Result<Snapshot, Failure> {
+        let hurried = Self {
+            probe_timeout: self.probe_timeout.min(SHORT_PROBE_TIMEOUT),
+            ..self.clone()
+        };
+        let snapshot = hurried.read(context, cluster, criteria).await?;
+
+        let unresponsive = self.situation(&snapshot, criteria)?.unresponsive();
+        if unresponsive.len() > 1 && forget_timeouts(cluster, &snapshot) {
+            return self.read(context, cluster, criteria).await;
+        }
+        Ok(snapshot)
+    }
+
     /// Like [`Self::read`], so that more can be added.
     pub(super) async fn collect(
         &self,
@@ -112,7 +134,17 @@ impl PlanInput {
     ) -> Result<Collected, Failure> {
         let request = self.request(context, cluster, criteria)?;
         let progress = context.ui.progress("reading objects from the API server");
-        let report_progress = |message: &str| progress.set(message);
+        let has_reported_wait = Cell::new(context.ui.shows_progress());
+        let report_progress = |message: &str| {
+            progress.set(message);
+            // A log has no progress line.
+            if let Some((recipient, _)) = cluster.slowest_request()
+                && !has_reported_wait.replace(true)
+            {
+                let message = format!("waiting for {recipient} to respond");
+                context.ui.status(&message);
+            }
+        };
         let now = (context.now)();
         let mut collected =
             match read_cluster(cluster, &request, Keep::Nothing, now, &report_progress).await {

@@ -22,7 +22,7 @@ use crate::execute::preflight;
 use crate::failure::{Failure, FailureKind};
 use crate::model::{Overrides, PodName, Rule, Snapshot, Workload, WorkloadName, parse_ordinal};
 use crate::phrase::{Text, kubectl, text};
-use crate::plan::{Effect, Goal, Plan, Step, Timeout, WorkloadRef};
+use crate::plan::{Effect, Goal, Plan, Step, WorkloadRef};
 use crate::planner::{
     Candidate, Choice, Method, Promote, Refusal, Situation, candidates, choose_method,
     measure_data_loss, no_replica, positions, promote, promoted_set,
@@ -111,14 +111,14 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         attachments: args.failover,
         ..args.plan.engine.plan_input(&name)
     };
-    if args.failover {
-        // Every check waits this long for the failed primary, while clients cannot write.
-        change.probe_timeout = Some(Timeout::seconds(input.probe_timeout.as_secs().max(1)));
-    }
 
     let max_lag = args.max_lag.unwrap_or(Size(DEFAULT_MAX_LAG_BYTES));
     let criteria = args.plan.engine.criteria(max_lag.0);
-    let mut snapshot = input.read(context, &cluster, &criteria).await?;
+    let mut snapshot = if args.failover {
+        Box::pin(input.read_for_failover(context, &cluster, &criteria)).await?
+    } else {
+        input.read(context, &cluster, &criteria).await?
+    };
     collect::review_volume_access(&cluster, &mut snapshot).await;
     if args.failover {
         snapshot.fence_denial = Box::pin(preflight::fence_denial(&cluster, &snapshot)).await;

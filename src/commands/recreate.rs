@@ -230,7 +230,8 @@ impl Job<'_> {
             context, cluster, ..
         } = *self.change;
         let engine = &self.args.engine;
-        let request = &engine.read_request(self.namespace, Probing::Within(engine.probe_timeout));
+        let request =
+            &engine.read_request(self.namespace, Probing::Within(engine.timeout_for_change()));
         let (namespace, manifests) = (self.namespace.clone(), self.manifests.clone());
         let compared = Compared::read(cluster, request, namespace, manifests, context).await?;
         let mut diffs = compared.diffs(&self.args.manifests, self.criteria);

@@ -151,9 +151,7 @@ pub fn separate_configurations(outputs: &mut Vec<ProbeOutput>, key: &impl BuildH
                 stdout,
                 stderr: String::new(),
             },
-            None => Answer::Failed(
-                "the query lacks privileges, or needs a longer --probe-timeout".to_owned(),
-            ),
+            None => Answer::Failed("the query lacks privileges, or has timed out".to_owned()),
         };
         separated.push(ProbeOutput {
             id: ID.to_owned(),

@@ -73,8 +73,8 @@ pub struct Engine {
     /// Whether removal, migration and rejoin of a member were tested on a real cluster. Otherwise
     /// these operations need `--unverified`.
     pub is_verified: bool,
-    /// The time that its client may need to start. The probe with the name of the engine gets it in
-    /// addition to `--probe-timeout`.
+    /// The time that its client may need to start. Each probe gets it in addition to
+    /// `--probe-timeout`.
     pub client_start_seconds: u64,
     /// Whether the members of one cluster can run in several StatefulSets. Otherwise each
     /// StatefulSet is a database.
@@ -92,7 +92,10 @@ pub struct Engine {
     pub(crate) peer_ports: &'static [u16],
     /// Patterns of the shell for the files to which its servers may log.
     pub(crate) log_files: Option<&'static str>,
+    /// The probes of a pod. Those of one container run one after the other, in this order.
     pub(crate) probes: fn(&Workload, &Pod, &ContainerName) -> Vec<Probe>,
+    /// Those of the probes that only one member of a cluster runs.
+    pub(crate) cluster_probes: &'static [ClusterProbe],
     /// The IDs of the probes from which the role of a member is read, in that order. Its other
     /// probes may fail without harm.
     pub(crate) role_probes: &'static [&'static str],
@@ -134,6 +137,14 @@ pub struct Engine {
 /// Builds a command that logs in like the probes, and runs the user's words: a program, or else
 /// arguments of the engine's client. `None` if there is no login to apply.
 pub(crate) type Console = fn(&Workload, &ContainerName, &[&str]) -> Option<Vec<String>>;
+
+/// A probe that asks about the whole cluster. The answer of one member counts for all of them.
+pub(crate) struct ClusterProbe {
+    pub(crate) id: &'static str,
+    /// Identifies the cluster of a member, from the outputs of its earlier probes: the pods of one
+    /// database may have formed several. `None` if this member cannot answer.
+    pub(crate) cluster_of: fn(&[&ProbeOutput], &Pod) -> Option<String>,
+}
 
 /// How far the members are copies of each other.
 pub struct Copies {
@@ -197,6 +208,7 @@ impl Engine {
         peer_ports: &[],
         log_files: None,
         probes: |_, _, _| Vec::new(),
+        cluster_probes: &[],
         role_probes: &[],
         read: |_, pods, _| {
             Topology::unknown(pods.iter().map(|pod| pod.name()), "no engine to query")

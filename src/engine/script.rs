@@ -19,54 +19,48 @@ no_setting() { printf 'missing setting %s\n' "$1" >&2; exit 78; }
 /// here-documents.
 pub(super) const SET_TMPDIR: &str = "export TMPDIR=/dev/shm\n";
 
+/// Functions that many scripts share, each file with the calls that need it.
+const SHARED_FUNCTIONS: [(&str, &[&str]); 3] = [
+    (
+        include_str!("lines.sh"),
+        &[
+            "values_of ",
+            "values_after ",
+            "lines_like ",
+            "escaped ",
+            "shorten ",
+        ],
+    ),
+    (Script::WITH_TIMEOUT, &["with_timeout ", "with_room "]),
+    (include_str!("memory.sh"), &["with_room "]),
+];
+
 /// Builds the command of a script that changes nothing.
 pub(crate) fn probe_argv(script: &str, args: &[&str]) -> Vec<String> {
-    argv(
-        &[SET_TMPDIR, PROBE_PRELUDE, line_functions(script), script],
-        args,
-    )
+    let functions = functions_of(script);
+    Script::assemble(&[SET_TMPDIR, PROBE_PRELUDE, &functions, script], args)
 }
 
 /// Builds the command of a script that changes something, or whose output another command reads.
 pub(crate) fn change_argv(script: &str, args: &[&str]) -> Vec<String> {
-    argv(
-        &[SET_TMPDIR, CHANGE_PRELUDE, line_functions(script), script],
-        args,
-    )
+    let functions = functions_of(script);
+    Script::assemble(&[SET_TMPDIR, CHANGE_PRELUDE, &functions, script], args)
 }
 
 /// Builds the command of `exec`. The user's programs keep their `TMPDIR`: `/dev/shm` is small, and
 /// the server uses it.
 pub(crate) fn console_argv(script: &[&str], words: &[&str]) -> Vec<String> {
-    argv(&[&[PROBE_PRELUDE], script].concat(), words)
+    let script = script.concat();
+    Script::assemble(&[PROBE_PRELUDE, &functions_of(&script), &script], words)
 }
 
-/// The functions that filter lines, if a script calls one.
-fn line_functions(script: &str) -> &'static str {
-    if [
-        "values_of ",
-        "values_after ",
-        "lines_like ",
-        "escaped ",
-        "shorten ",
-    ]
-    .iter()
-    .any(|call| script.contains(call))
-    {
-        include_str!("lines.sh")
-    } else {
-        ""
-    }
-}
-
-/// Joins the parts of a script without their comments, a third of the text: shells read it byte by
-/// byte.
-fn argv(parts: &[&str], args: &[&str]) -> Vec<String> {
-    let lines = parts
+/// The shared functions that a script calls.
+fn functions_of(script: &str) -> String {
+    SHARED_FUNCTIONS
         .iter()
-        .flat_map(|part| part.lines())
-        .filter(|line| !line.trim_start().starts_with('#'));
-    Script::argv(&lines.collect::<Vec<_>>().join("\n"), args)
+        .filter(|(_, calls)| calls.iter().any(|call| script.contains(call)))
+        .map(|(functions, _)| *functions)
+        .collect()
 }
 
 /// Makes the probe of a script that is run without arguments.

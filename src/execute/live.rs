@@ -44,8 +44,8 @@ use crate::plan::{
 use crate::planner::Awaited;
 use crate::{engines, planner};
 
-/// Timeout of a probe while a plan waits, unless the plan has its own.
-pub const PROBE_TIMEOUT: Duration = Duration::from_secs(20);
+/// Timeout of a probe for a plan and during its run, unless the user sets one.
+pub const PROBE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Timeout of a command. Longer operations must run in the background and be polled by a check.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
@@ -1253,7 +1253,10 @@ impl ExecutionTarget for LiveCluster<'_> {
                 Some(format!("{error}: log in again in another terminal"))
             }
             Some(error) if error.is_transient() => Some(error.to_string()),
-            Some(_) | None => self.cluster.unresponsive_server(),
+            Some(_) | None => {
+                let (recipient, _) = self.cluster.slowest_request()?;
+                Some(format!("waiting for {recipient} to respond"))
+            }
         }
     }
 

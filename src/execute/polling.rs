@@ -22,6 +22,9 @@ use crate::planner::{self, Awaited};
 /// outdated.
 const MAX_READ_AGE: Duration = Duration::from_secs(60);
 
+/// The longest pause between two reads of a long wait.
+const MAX_REST: Duration = Duration::from_secs(120);
+
 /// The shortest interval for polling while writes are paused.
 const MIN_DOWNTIME_INTERVAL: Duration = Duration::from_millis(30);
 
@@ -34,6 +37,14 @@ const NODE_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// An interval that is short at first, when most waits end. It prolongs a wait by 1% on average.
 fn poll_interval(wait: &Wait, shortest: Duration) -> Duration {
     (wait.elapsed() / 50).clamp(shortest, MAX_PAUSE)
+}
+
+/// The pause after a read that took `read`, in a wait that has lasted for `waited`. A slow read has
+/// cost the members CPU time, or has met busy ones. In a long wait they get nine tenths of the time
+/// for their own work, and the pause prolongs the wait by a tenth at most.
+fn rest_after(read: Duration, waited: Duration) -> Duration {
+    let at_first = read.min(MAX_BACKOFF);
+    (read * 9).min(waited / 10).clamp(at_first, MAX_REST)
 }
 
 impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
@@ -94,11 +105,10 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         loop {
             let started = Stopwatch::start();
             let observed = self.observe(&wait, reads).await?;
-            // A server that responds slowly is busy: do not add to its load.
             let delay = match self.downtime_interval(&wait) {
                 Some(interval) if reads.runs_probes() => interval.max(FIRST_PAUSE),
                 Some(interval) => interval,
-                None => pause.max(started.elapsed().min(MAX_BACKOFF)),
+                None => pause.max(rest_after(started.elapsed(), wait.elapsed())),
             };
 
             let probe_timeout = self
@@ -143,7 +153,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             {
                 self.wait_without_probes(&mut wait, check).await?;
             } else {
-                self.wait(&wait, delay).await?;
+                self.rest(&wait, delay).await?;
             }
             pause = (pause * 3 / 2).min(MAX_PAUSE);
         }
@@ -194,29 +204,29 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
 
     /// Reads the cluster, unless the user interrupts.
     async fn observe(
-        &self,
+        &mut self,
         wait: &Wait,
         reads: RequiredReads,
     ) -> Result<Result<Snapshot, ClusterError>, StopReason> {
-        let read = async || self.target.observe_while_waiting(reads).await;
+        let target = self.target;
+        let options = self.options;
+        let may_stop = self.may_stop();
+        let read = async || target.observe_while_waiting(reads).await;
         tokio::select! {
             observed = self.read_with_retries(wait, read) => observed,
-            () = self.options.interrupt.requested(), if self.may_stop() => {
-                Err(self.interrupted(wait.step))
-            }
+            () = options.interrupt.requested(), if may_stop => Err(self.interrupted(wait.step)),
         }
     }
 
     /// Reads the cluster. In the pause, the run stops at an error that has not passed in time.
     pub(super) async fn read_with_retries<V>(
-        &self,
+        &mut self,
         wait: &Wait,
         read: impl AsyncFn() -> Result<V, ClusterError>,
     ) -> Result<Result<V, ClusterError>, StopReason> {
         let mut failing_since = None;
         loop {
-            let tick = || wait.tick(self.target, self.options);
-            let error = match with_ticks(Box::pin(read()), tick).await {
+            let error = match self.keeping_lock(wait, Box::pin(read())).await? {
                 Ok(value) => return Ok(Ok(value)),
                 Err(error) => error,
             };
@@ -231,6 +241,29 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
                 });
             }
             return Ok(Err(error));
+        }
+    }
+
+    /// Awaits a read, which may take longer than the lock lasts if a member is slow.
+    async fn keeping_lock<V>(
+        &mut self,
+        wait: &Wait,
+        read: impl Future<Output = V>,
+    ) -> Result<V, StopReason> {
+        let target = self.target;
+        let options = self.options;
+        let renew = async {
+            loop {
+                tokio::time::sleep(MAX_BACKOFF).await;
+                if let Err(why) = self.journal.renew_lock().await {
+                    return why;
+                }
+            }
+        };
+        tokio::select! {
+            biased;
+            value = with_ticks(read, || wait.tick(target, options)) => Ok(value),
+            why = Box::pin(renew) => Err(StopReason::Journal { step: wait.step, why }),
         }
     }
 
@@ -373,6 +406,19 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             self.overdue_note(step).unwrap_or_default()
         )));
         self.pause(step, pause).await
+    }
+
+    /// Like [`Self::wait`], for a pause in which the lock may need to be renewed.
+    async fn rest(&mut self, wait: &Wait, pause: Duration) -> Result<(), StopReason> {
+        let mut remaining = pause;
+        loop {
+            let part = remaining.min(MAX_BACKOFF);
+            self.wait(wait, part).await?;
+            remaining = remaining.saturating_sub(part);
+            if remaining.is_zero() {
+                return Ok(());
+            }
+        }
     }
 
     /// Looks for the cause if a step has waited unusually long for the next pod of a member. The
@@ -586,6 +632,17 @@ mod tests {
         );
         wait.set_reason("pods".to_owned(), None);
         assert_eq!(wait.progress, None);
+    }
+
+    #[test]
+    fn costly_reads_become_rare_in_a_long_wait() {
+        let rest = |read, waited| {
+            rest_after(Duration::from_secs(read), Duration::from_secs(waited)).as_secs()
+        };
+        assert_eq!(rest(8, 8), 8);
+        assert_eq!(rest(8, 300), 30);
+        assert_eq!(rest(8, 3600), 72);
+        assert_eq!(rest(60, 3600), 120);
     }
 
     #[tokio::test(start_paused = true)]

@@ -109,6 +109,12 @@ pub enum Request {
         bytes: u64,
         template: Option<String>,
     },
+    /// Changes the memory of the database container without a restart.
+    ResizeMemory {
+        set: WorkloadName,
+        request_bytes: u64,
+        limit_bytes: u64,
+    },
     /// With `revision`, returns to that one.
     Rollout {
         set: WorkloadName,
@@ -336,7 +342,7 @@ impl Request {
             Self::Rebuild(_) => "rebuild",
             Self::Cleanup(_) => "cleanup",
             Self::ScaleDown { .. } => "scale-down",
-            Self::Resize { .. } => "resize",
+            Self::Resize { .. } | Self::ResizeMemory { .. } => "resize",
             Self::Rollout { .. } | Self::HoldRollout(_) => "rollout",
             Self::Debug { .. } => "debug",
             Self::Resume(_) => "resume",
@@ -386,6 +392,14 @@ impl Request {
             } => command(
                 "resize {} --size {} --pvc {}",
                 &[set, &quantity(*bytes), template],
+            ),
+            Self::ResizeMemory {
+                set,
+                request_bytes,
+                limit_bytes,
+            } => command(
+                "resize {} --memory {}:{}",
+                &[set, &quantity(*request_bytes), &quantity(*limit_bytes)],
             ),
             Self::Rollout {
                 set,
@@ -441,6 +455,7 @@ impl Request {
             Self::Resize { set, bytes, .. } => {
                 format!("resize the volumes of {set} to {}", quantity(*bytes))
             }
+            Self::ResizeMemory { set, .. } => format!("raise the memory limit of {set}"),
             Self::Rollout {
                 set,
                 revision: None,

@@ -26,6 +26,12 @@ pub enum Obstacle {
         /// A variable of the container, or an option of the server.
         setting: String,
     },
+    /// The tool of the query would not fit below the memory limit of the container.
+    #[serde(rename_all = "camelCase")]
+    NoMemory {
+        container: ContainerName,
+        needed_mib: u32,
+    },
 }
 
 impl fmt::Display for Obstacle {
@@ -39,6 +45,13 @@ impl fmt::Display for Obstacle {
             Self::NoSetting { container, setting } => {
                 write!(f, "{setting} must be set in container {container}")
             }
+            Self::NoMemory {
+                container,
+                needed_mib,
+            } => write!(
+                f,
+                "container {container} has less than {needed_mib} MiB free below its memory limit"
+            ),
         }
     }
 }
@@ -91,12 +104,26 @@ impl Obstacle {
             }
             Answer::Failed(error) | Answer::Ended { stderr: error, .. } => error,
         };
+        if let Some(needed_mib) = error.lines().find_map(missing_memory) {
+            return Some(Self::NoMemory {
+                container: container.clone(),
+                needed_mib,
+            });
+        }
         let program = error.lines().find_map(missing_program)?.to_owned();
         Some(Self::NoProgram {
             container: container.clone(),
             program,
         })
     }
+}
+
+/// The MiB that `with_room` of a probe has not found (`engine/memory.sh`).
+fn missing_memory(line: &str) -> Option<u32> {
+    line.strip_prefix("the container has less than ")?
+        .strip_suffix(" MiB free below its memory limit")?
+        .parse()
+        .ok()
 }
 
 fn missing_setting(line: &str) -> Option<&str> {

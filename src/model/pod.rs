@@ -181,6 +181,15 @@ impl Pod {
                 .is_some_and(|ready| ready.status == "True")
     }
 
+    /// Whether it is not ready because its node is down. The node controller changes only that
+    /// condition (`MarkPodsNotReady`), and a kubelet gives a reason, such as `ContainersNotReady`.
+    /// <https://github.com/kubernetes/kubernetes/blob/master/pkg/controller/util/node/controller_utils.go>
+    pub fn is_marked_by_node_controller(&self) -> bool {
+        self.condition("Ready").is_some_and(|ready| {
+            ready.status != "True" && matches!(ready.reason.as_str(), "" | "NodeNotReady")
+        })
+    }
+
     /// Whether all containers run, and those that are not ready would be as the primary.
     pub fn awaits_promotion(&self) -> bool {
         let asks_for_role = |name: &ContainerName| {

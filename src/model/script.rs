@@ -14,19 +14,17 @@ const LOADER: &str = r#"script= line=
 while IFS= read -r line && [ "$line" != "$0" ]; do script="$script$line
 "; done; [ "$line" = "$0" ] || exit"#;
 
-/// Sets `$limited` if `timeout` may end a script. An image may lack it, or have an old version with
-/// other arguments. As process 1, PostgreSQL inherits the programs of a killed script, takes their
-/// end for a crash of a backend, and restarts; its client has timeouts of its own.
-/// <https://www.postgresql.org/docs/17/runtime-config-error-handling.html#GUC-RESTART-AFTER-CRASH>
-const CAN_LIMIT: &str = r"init= limited=; read -r init 2>/dev/null </proc/1/comm
-case $init in postgres | postmaster) ;; *) timeout 1 true 2>/dev/null && limited=yes ;; esac";
+/// Runs the rest of its arguments for at most `$1` seconds. A script finds that limit in
+/// `$probe_seconds`, for the timeouts of its clients.
+const LIMITER: &str = r#"export probe_seconds="$1"; shift; with_timeout "$probe_seconds" "$@""#;
 
-/// Runs the script, and again for each line with a timeout. Without a working `timeout`, it could
-/// wait forever, so it ends after the first time.
-const REPEATER: &str = r#"limit=$2; while :; do
-script=$script ${limited:+timeout $limit} sh -c 'eval "unset script; $script"' "$0"
+/// Runs the script, and again for each line with a timeout. Without `sleep`, it could wait for that
+/// line forever, so it ends after the first time.
+const REPEATER: &str = r#"next_line() { read -r line && echo "$line"; }
+export script probe_seconds="$2"; while :; do
+with_timeout "$probe_seconds" sh -c 'eval "unset script; $script"' "$0"
 echo "$1$?"; echo "$1" >&2
-limit=$(timeout "$3" sh -c 'read -r limit && echo "$limit"' 2>/dev/null) || exit 0; done"#;
+command -v sleep >/dev/null && probe_seconds=$(with_timeout "$3" next_line) || exit 0; done"#;
 
 /// A script in a command: `sh -c TEXT kubectl-stateful ARGUMENT...`.
 ///
@@ -45,6 +43,9 @@ impl<'a> Script<'a> {
 
     /// Takes the place of an optional part that has taken too long.
     pub const CUT_OFF: &'static str = "== cut off\n";
+
+    /// Defines the function `with_timeout`.
+    pub(crate) const WITH_TIMEOUT: &'static str = include_str!("timeout.sh");
 
     /// The variable with a password from another member of the same StatefulSet.
     pub(crate) const SHARED_PASSWORD: &'static str = "shared_password";
@@ -66,6 +67,16 @@ impl<'a> Script<'a> {
             .chain(arguments)
             .map(|word| (*word).to_owned())
             .collect()
+    }
+
+    /// Like [`Self::argv`], from parts without their comments, a third of the text: shells read it
+    /// byte by byte.
+    pub(crate) fn assemble(parts: &[&str], arguments: &[&str]) -> Vec<String> {
+        let lines = parts
+            .iter()
+            .flat_map(|part| part.lines())
+            .filter(|line| !line.trim_start().starts_with('#'));
+        Self::argv(&lines.collect::<Vec<_>>().join("\n"), arguments)
     }
 
     /// Finds the script in a command; `None` if it is another program.
@@ -98,10 +109,9 @@ impl<'a> Script<'a> {
         Self::argv(&format!(r#"{LOADER}; eval "$script""#), &[])
     }
 
-    /// The start of a command that ends the rest of it after a timeout, where that is possible.
+    /// The start of a command that ends the rest of it after a timeout.
     pub fn timeout_prefix(seconds: u64) -> Vec<String> {
-        let run = r#"limit=$1; shift; exec ${limited:+timeout $limit} "$@""#;
-        Self::argv(&format!("{CAN_LIMIT}; {run}"), &[&seconds.to_string()])
+        Self::assemble(&[Self::WITH_TIMEOUT, LIMITER], &[&seconds.to_string()])
     }
 
     /// Like [`Self::command`], but it runs the script again for each further line of its input,
@@ -112,8 +122,8 @@ impl<'a> Script<'a> {
         timeout_seconds: u64,
         idle_seconds: u64,
     ) -> Vec<String> {
-        Self::argv(
-            &format!("{LOADER}; {CAN_LIMIT}; {REPEATER}"),
+        Self::assemble(
+            &[LOADER, Self::WITH_TIMEOUT, REPEATER],
             &[
                 delimiter,
                 &timeout_seconds.to_string(),

@@ -405,7 +405,7 @@ pub struct Plan {
     pub engine: String,
     /// The container in which to run the engine's probes (`--container`).
     pub container: Option<String>,
-    /// The timeout of a probe during a step, if it is longer than the default (`--probe-timeout`).
+    /// The timeout of a probe during a step, if the user has set one (`--probe-timeout`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub probe_timeout: Option<Timeout>,
     /// The maximum lag of an up-to-date replica, in bytes (`--max-lag`).

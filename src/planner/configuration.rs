@@ -287,7 +287,7 @@ pub(super) fn check_comparable(
         if is_unreadable(situation, member) && situation.topology.configuration_of(other).is_some()
         {
             let reason = format!("the configuration of {member} could not be read");
-            let fix = "if its server is slow, try again with a longer --probe-timeout";
+            let fix = "if its server was busy, try again";
             return Some(Rule::ConfigurationUnread.unknown(reason).fix(fix));
         }
     }

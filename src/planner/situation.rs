@@ -198,6 +198,14 @@ impl<'a> Situation<'a> {
                 .is_none_or(Vec::is_empty)
     }
 
+    /// The members in range whose role is unknown.
+    pub fn unresponsive(&self) -> Vec<PodName> {
+        let rows = self.database.rows.iter();
+        rows.filter(|row| row.wanted && row.role.value().is_none())
+            .map(|row| row.pod.clone())
+            .collect()
+    }
+
     /// Whether a member is the only leader of its peers, and that is the role which `promote`
     /// gives.
     pub fn is_leader(&self, member: &PodName) -> bool {

@@ -60,6 +60,7 @@ mod production_redis;
 mod promote;
 mod promote_faults;
 mod promote_request;
+mod published_tools;
 mod rabbitmq;
 mod reattach;
 mod rebuild;

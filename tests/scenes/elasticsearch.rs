@@ -17,8 +17,9 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// The output of the engine's script: a name and a line of JSON for each request.
-    pub(crate) fn answer(&self, pod: &str) -> String {
+    /// The output of the engine's script for these arguments: a name and a line of JSON for each
+    /// request.
+    pub(crate) fn answer(&self, pod: &str, args: &[&str]) -> String {
         let ids: Vec<String> = self
             .nodes
             .iter()
@@ -103,6 +104,8 @@ impl Cluster {
             ("defaults", json!({"defaults": defaults})),
             ("disks", disks.collect()),
         ];
+        let (of_node, of_cluster) = answers.split_at(3);
+        let answers = if args.is_empty() { of_node } else { of_cluster };
         let lines: Vec<String> = answers
             .iter()
             .map(|(word, answer)| format!("{word} {answer}"))
@@ -112,9 +115,8 @@ impl Cluster {
 
     fn serve(self, scene: &Scene) {
         scene.exec(move |_, call| {
-            call.args()
-                .is_empty()
-                .then(|| prints(self.answer(&call.pod)))?
+            let args = call.args();
+            matches!(args[..], [] | ["cluster"]).then(|| prints(self.answer(&call.pod, &args)))?
         });
     }
 }

@@ -3,11 +3,16 @@
 use std::fmt::Write as _;
 use std::sync::{Arc, Mutex};
 
-use crate::exec::{prints, sections};
+use crate::exec::{Answer, exits, prints, sections};
 use crate::report::row;
 use crate::scene::Scene;
 
 const IMAGE: &str = "apache/kafka:4.1.0";
+
+/// The answer of a server about itself.
+fn server(id: usize) -> Option<Answer> {
+    prints(sections([("id", id.to_string().as_str()), ("stored", "")]))
+}
 
 /// A topic with five partitions on five brokers, with three replicas each.
 fn topics() -> String {
@@ -48,10 +53,8 @@ fn partitions_are_not_moved_to_full_brokers() {
     let all =
         [0, 1, 2, 3, 4].map(|id| (id, 100, 0, now, if id == 0 { "Leader" } else { "Follower" }));
     scene.exec(move |_, call| match call.args()[..] {
-        ["kafka"] => prints(sections([
-            ("topics", topics().as_str()),
-            ("id", &call.ordinal().to_string()),
-        ])),
+        ["kafka" | "kafka-stored"] => server(call.ordinal()),
+        ["kafka-topics"] => prints(sections([("topics", topics().as_str())])),
         ["kafka-voters"] => prints(sections([("voters", voters(&all).as_str())])),
         _ => None,
     });
@@ -69,7 +72,8 @@ fn partitions_created_after_the_drain_are_not_deleted() {
     let scene = Scene::new("kafka", IMAGE, 4);
     let (mut is_drained, mut is_no_controller) = (false, false);
     scene.exec(move |_, call| match call.args()[..] {
-        ["kafka"] => {
+        ["kafka" | "kafka-stored"] => server(call.ordinal()),
+        ["kafka-topics"] => {
             let copies = if is_drained { "0,1,2" } else { "0,1,3" };
             let fresh = if is_no_controller {
                 "\n\tTopic: fresh\tPartition: 0\tLeader: 3\tReplicas: 3\tIsr: 3"
@@ -80,10 +84,7 @@ fn partitions_created_after_the_drain_are_not_deleted() {
                 "Topic: big\tTopicId: x\tPartitionCount: 1\tReplicationFactor: 3\tConfigs: \n\
                  \tTopic: big\tPartition: 0\tLeader: 0\tReplicas: {copies}\tIsr: {copies}{fresh}"
             );
-            prints(sections([
-                ("topics", topics.as_str()),
-                ("id", &call.ordinal().to_string()),
-            ]))
+            prints(sections([("topics", topics.as_str())]))
         }
         ["kafka-voters"] => {
             let now = 1_795_201_835_918;
@@ -144,7 +145,8 @@ fn failed_controller_of_another_zone_does_not_count_for_the_quorum() {
                   \tTopic: t\tPartition: 0\tLeader: 3\tReplicas: 1,2,3\tIsr: 1,3\tElr: \
                   \tLastKnownElr: ";
     scene.exec(move |_, call| match call.args()[..] {
-        ["kafka"] => prints(sections([("topics", topics), ("id", "1")])),
+        ["kafka" | "kafka-stored"] => server(1),
+        ["kafka-topics"] => prints(sections([("topics", topics)])),
         ["kafka-voters"] => prints(sections([("voters", voters(&all).as_str())])),
         _ => None,
     });
@@ -161,7 +163,8 @@ fn brokers_with_throttles(scene: &Scene, mut is_throttled: bool) -> Arc<Mutex<Ve
     let changes = Arc::<Mutex<Vec<String>>>::default();
     let (received, mut copies) = (Arc::clone(&changes), "0,1,3");
     scene.exec(move |_, call| match call.args()[..] {
-        ["kafka"] => {
+        ["kafka" | "kafka-stored"] => server(call.ordinal()),
+        ["kafka-topics"] => {
             let throttle = "leader.replication.throttled.replicas=0:0,0:1,0:3,\
                             follower.replication.throttled.replicas=0:2";
             let topics = format!(
@@ -169,10 +172,7 @@ fn brokers_with_throttles(scene: &Scene, mut is_throttled: bool) -> Arc<Mutex<Ve
                  \tTopic: big\tPartition: 0\tLeader: 0\tReplicas: {copies}\tIsr: {copies}",
                 if is_throttled { throttle } else { "" }
             );
-            prints(sections([
-                ("topics", topics.as_str()),
-                ("id", &call.ordinal().to_string()),
-            ]))
+            prints(sections([("topics", topics.as_str())]))
         }
         ["kafka-voters"] => {
             let all =
@@ -234,6 +234,55 @@ fn throttle_of_another_user_is_not_overwritten() {
     let output = scene.run(&THROTTLED).expect_exit(4);
     assert!(
         output.contains("the replication of big is already throttled"),
+        "{output:?}"
+    );
+}
+
+/// Answers for five brokers, of which the first `full` have no memory for a tool. Returns the pods
+/// in which a tool was started.
+fn brokers_without_memory(scene: &Scene, full: usize) -> Arc<Mutex<Vec<String>>> {
+    let started = Arc::<Mutex<Vec<String>>>::default();
+    let tools = Arc::clone(&started);
+    let all = [0, 1, 2].map(|id| (id, 100, 0, 5, if id == 0 { "Leader" } else { "Follower" }));
+    scene.exec(move |_, call| {
+        let (name, text) = match call.args()[..] {
+            ["kafka" | "kafka-stored"] => return server(call.ordinal()),
+            ["kafka-topics"] => ("topics", topics()),
+            ["kafka-voters"] => ("voters", voters(&all)),
+            _ => return None,
+        };
+        if call.ordinal() < full {
+            return exits(
+                1,
+                "the container has less than 64 MiB free below its memory limit",
+            );
+        }
+        tools.lock().unwrap().push(call.pod.clone());
+        prints(sections([(name, text.as_str())]))
+    });
+    started
+}
+
+#[test]
+fn the_first_broker_with_free_memory_is_asked_about_the_cluster() {
+    for (full, asked) in [(0, "kafka-0"), (3, "kafka-3")] {
+        let scene = Scene::new("kafka", IMAGE, 5);
+        let started = brokers_without_memory(&scene, full);
+        let report = scene.status("kafka");
+        assert_eq!(*started.lock().unwrap(), [asked; 2]);
+        for pod in ["kafka-0", "kafka-4"] {
+            assert_eq!(row(&report, pod)["safe"]["answer"], "yes", "{report}");
+        }
+    }
+}
+
+#[test]
+fn without_free_memory_in_any_broker_the_screen_says_so() {
+    let scene = Scene::new("kafka", IMAGE, 5);
+    brokers_without_memory(&scene, 5);
+    let output = scene.run(&["status", "kafka"]).expect_exit(0);
+    assert!(
+        output.contains("container main has less than 64 MiB free below its memory limit"),
         "{output:?}"
     );
 }

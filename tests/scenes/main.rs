@@ -137,6 +137,7 @@ mod scripting;
 mod security;
 mod sentinel;
 mod sequences;
+mod slow_members;
 mod status;
 mod storage;
 mod suggestions;

@@ -1,6 +1,6 @@
 //! A scene: a fake API server, and the program as its client.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -23,7 +23,7 @@ const NAMESPACE: &str = "shop";
 
 /// A fake API server, and a home directory for the program.
 pub(crate) struct Scene {
-    state: Arc<Mutex<ServerState>>,
+    pub(crate) state: Arc<Mutex<ServerState>>,
     home: Home,
     namespace: String,
     server: Mutex<Server>,
@@ -53,6 +53,8 @@ impl Scene {
             kill_when: None,
             interference: None,
             is_frozen: false,
+            slow_pods: BTreeMap::new(),
+            slow_commands: Vec::new(),
             token: None,
         }));
         let server = Server::start(&state, 0);

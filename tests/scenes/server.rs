@@ -1,11 +1,11 @@
 //! The fake API server of a scene, on its own port.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::TcpListener;
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use http_body_util::{BodyExt, Full};
 use hyper::body::{Bytes, Incoming};
@@ -48,6 +48,10 @@ pub(crate) struct ServerState {
     pub(crate) interference: Option<Interference>,
     /// Whether requests wait.
     pub(crate) is_frozen: bool,
+    /// How long each command in these pods takes.
+    pub(crate) slow_pods: BTreeMap<String, Duration>,
+    /// When each command in a slow pod has begun.
+    pub(crate) slow_commands: Vec<(String, Instant)>,
     /// The only token that is accepted, if one is required.
     pub(crate) token: Option<String>,
 }
@@ -136,6 +140,15 @@ async fn answer(
     let request = ApiRequest::new(&parts, &body);
     while state.lock().unwrap().is_frozen {
         tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    if let Some(pod) = request.path.strip_suffix("/exec") {
+        let pod = pod.rsplit('/').next().unwrap_or_default();
+        let delay = state.lock().unwrap().slow_pods.get(pod).copied();
+        if let Some(delay) = delay {
+            let command = (pod.to_owned(), Instant::now());
+            state.lock().unwrap().slow_commands.push(command);
+            tokio::time::sleep(delay).await;
+        }
     }
     let token = state.lock().unwrap().token.clone();
     if let Some(token) = token

@@ -64,12 +64,7 @@ pub(crate) fn is_kubelet_silent(snapshot: &Snapshot, pod: &Pod) -> bool {
         return false;
     }
 
-    // The node controller changes only this condition (`MarkPodsNotReady`). A kubelet gives a
-    // reason, such as `ContainersNotReady`.
-    // https://github.com/kubernetes/kubernetes/blob/master/pkg/controller/util/node/controller_utils.go
-    pod.condition("Ready").is_some_and(|ready| {
-        ready.status != "True" && matches!(ready.reason.as_str(), "" | "NodeNotReady")
-    })
+    pod.is_marked_by_node_controller()
 }
 
 /// Why a pod counts as broken rather than as starting, if it does.

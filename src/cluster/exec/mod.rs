@@ -3,6 +3,7 @@
 
 mod passwords;
 mod shell;
+mod timeouts;
 
 use std::cell::Cell;
 use std::time::Duration;
@@ -17,6 +18,7 @@ use tokio::time::Instant;
 
 pub(super) use passwords::SharedPasswords;
 pub(super) use shell::IdleShells;
+pub(crate) use timeouts::RecentTimeouts;
 
 use super::{Cluster, ClusterError, Stopwatch, Traffic};
 use crate::model::{Answer, ContainerName, Namespace, Obstacle, Outcome, PodName, Probe, Script};
@@ -165,8 +167,7 @@ enum Input<'a> {
 impl Cluster {
     /// Runs a probe in a pod and returns its output, or a failure after `timeout`. The probe ends
     /// soon after that: nothing else would end it, and every probe of a server that hangs would
-    /// leave one more process. Beside PostgreSQL as process 1, which a killed process would crash,
-    /// only the timeouts of the client end it.
+    /// leave one more process.
     pub(crate) async fn exec(
         &self,
         namespace: &Namespace,

@@ -1,21 +1,18 @@
-# Starts `nodetool decommission` in the background, where it can run for hours, and waits until the node leaves the ring or refuses.
-exit_if_leaving() { case $output in *'Mode: LEAVING'* | *'Mode: DECOMMISSIONED'*) ok ;; esac }
-attempt run_nodetool netstats
+# Starts a decommission, and waits until the node leaves the ring or refuses.
+# nodetool would wait for its end, which can take hours. The server continues without it, so it is ended, and takes no memory meanwhile.
+exit_if_leaving() {
+  attempt run_nodetool netstats
+  case $output in *'Mode: LEAVING'* | *'Mode: DECOMMISSIONED'*) ok ;; esac
+}
 exit_if_leaving
-log=$(mktemp)
-trap 'rm -f "$log"' EXIT
-if command -v setsid >/dev/null 2>&1; then wrapper=setsid; fi
-(
+# Under a low CPU limit, nodetool may not have connected in the shorter time.
+for seconds in 10 40; do
   code=0
-  run_nodetool decommission || code=$?
-  echo "exit code $code"
-) >"$log" 2>&1 3>&- </dev/null &
-wrapper=
-deadline=$(($(date +%s) + 30))
-while [ "$(date +%s)" -lt "$deadline" ]; do
-  sleep 1
-  case $(tail -n 1 "$log") in 'exit code 0') ;; 'exit code '*) text=$(cat "$log") && printf %s "${text%exit code *}"; failed ;; esac
-  output=$(run_nodetool netstats) || continue
+  reply=$(with_timeout "$seconds" run_nodetool decommission 2>&1) || code=$?
   exit_if_leaving
+  case $code in
+    0 | 124) ;;
+    *) printf '%s\n' "$reply" && failed ;;
+  esac
 done
-unknown "the node has not started to leave the ring within 30 s"
+unknown "the node has not started to leave the ring within 50 s"

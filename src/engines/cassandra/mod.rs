@@ -1,8 +1,8 @@
 //! Cassandra, and products with its nodetool.
 //!
-//! Five probes per pod, each one run of nodetool with its own timeout, because each starts a JVM
-//! (`probe.sh`): `status` and `info` identify the members; then `netstats`, `describecluster` and
-//! `compactionstats`. A decommissioned node still responds and still lists the others, so only the
+//! Each probe is one run of nodetool, and starts a JVM (`probe.sh`): `status` and `info` identify
+//! the members; then `netstats`, `compactionstats`, and on one node `describecluster`.
+//! A decommissioned node still responds and still lists the others, so only the
 //! view of nodes in the ring counts. The recordings in `tests/data/cassandra` are from Cassandra
 //! 5.0.6.
 
@@ -70,6 +70,8 @@ pub(super) const ENGINE: Engine = Engine {
     is_verified: true,
     recognition: &FINGERPRINT,
     probes: |_, _, container| nodetool::probes(container),
+    cluster_probes: &[topology::DESCRIPTION],
+    client_start_seconds: 15,
     read: topology::topology,
     removal: RemovalMethod::Steps(removal::removal),
     conditions: &[judge::<WithId<removal::NodeState>>],

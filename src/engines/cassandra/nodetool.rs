@@ -50,8 +50,8 @@ impl Query {
         Self::Status,
         Self::Info,
         Self::Netstats,
-        Self::DescribeCluster,
         Self::CompactionStats,
+        Self::DescribeCluster,
     ];
 
     /// ID of the probe.

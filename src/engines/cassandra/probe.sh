@@ -49,15 +49,11 @@ connections() {
   done
   echo "connections $number"
 }
-case $subcommand in
-  info)
-    file=$(configuration)
-    if [ -n "$file" ]; then authenticator "$file"; seeds "$file"; fi
-    connections "$file" ;;
-  status) ;;
-  # `status` and `info` are enough to identify the members, so they get the CPU first.
-  *) if command -v nice >/dev/null 2>&1; then wrapper='nice -n 10'; fi ;;
-esac
+if [ "$subcommand" = info ]; then
+  file=$(configuration)
+  if [ -n "$file" ]; then authenticator "$file"; seeds "$file"; fi
+  connections "$file"
+fi
 # The JVM prints its options on stderr; these lines are not errors.
 { stderr=$(run_nodetool "$subcommand" 2>&1 >&3 3>&-); } 3>&1
 code=$?

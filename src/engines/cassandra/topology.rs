@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use itertools::Itertools;
+
 use super::compactions::Compactions;
 use super::description::Description;
 use super::info::Info;
@@ -10,7 +12,7 @@ use super::nodetool::{Query, output_of};
 use super::ring::{self, Liveness, Phase, Ring};
 use super::{findings, objections};
 use crate::engine::peers::unresponsive_peers;
-use crate::engine::probed;
+use crate::engine::{ClusterProbe, probed};
 use crate::model::{Known, Member, Pod, ProbeOutput, Role, Sessions, Topology, Workload};
 
 /// Why the members of the ring are unknown.
@@ -29,6 +31,17 @@ pub(super) struct Details {
     pub(super) description: Known<Description>,
     pub(super) compactions: Known<Compactions>,
 }
+
+/// `describecluster` is the same on all nodes of a ring. Only their view of it is current.
+pub(super) const DESCRIPTION: ClusterProbe = ClusterProbe {
+    id: Query::DescribeCluster.id(),
+    cluster_of: |outputs, pod| {
+        let probed_pods = read_pods(&[pod], outputs);
+        let ring = probed_pods.first()?.ring_view()?;
+        let host_ids = ring.nodes.iter().map(|node| node.host_id.as_str());
+        Some(host_ids.sorted().join(" "))
+    },
+};
 
 /// Parses the output of all pods and determines their host IDs.
 pub(super) fn read_pods<'a>(pods: &[&'a Pod], outputs: &[&ProbeOutput]) -> ProbedPods<'a> {

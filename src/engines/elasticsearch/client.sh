@@ -18,6 +18,8 @@ if [ -z "$password" ] && [ -r "${PROBE_PASSWORD_PATH-}" ]; then
   user=${PROBE_USERNAME:-elastic-internal-probe}
   password=$(cat "$PROBE_PASSWORD_PATH")
 fi
+# The timeout of a request that only reads.
+read_seconds=${probe_seconds:-2}
 # Requests URL $url. With a method $request_method and a body $request_body, sends those, and also
 # prints the status on the last line: 000 for no response.
 get() {
@@ -26,17 +28,17 @@ get() {
     if [ $# -gt 1 ]; then
       set -- -X "$request_method" -H 'Content-Type: application/json' -d "$request_body" --max-time 40 -w '\n%{http_code}\n' "$url"
     else
-      set -- --max-time 2 "$url"
+      set -- --max-time "$read_seconds" "$url"
     fi
-    set -- -sk -g --noproxy '*' --connect-timeout 1 "$@"
+    set -- -sk -g --noproxy '*' "$@"
     if [ -z "$password" ]; then curl "$@"; return; fi
     printf 'user = "%s"' "$(escaped "$user:$password")" | curl -K - "$@"
   else
-    CLIENT_USER=$user CLIENT_PASSWORD=$password python3 -c '
+    CLIENT_USER=$user CLIENT_PASSWORD=$password CLIENT_SECONDS=$read_seconds python3 -c '
 import base64, os, ssl, sys, urllib.error, urllib.request as web
 lax = ssl._create_unverified_context()
 request = web.Request(sys.argv[1])
-wait = 2
+wait = int(os.environ["CLIENT_SECONDS"])
 if len(sys.argv) > 2:
     request = web.Request(sys.argv[1], sys.argv[3].encode(), {"Content-Type": "application/json"}, method=sys.argv[2])
     wait = 40

@@ -62,7 +62,8 @@ pub(super) const ENGINE: Engine = Engine {
     title: "Elasticsearch",
     is_verified: true,
     recognition: &FINGERPRINT,
-    probes: |_, _, container| vec![node::probe(container)],
+    probes: |_, _, container| node::probes(container),
+    cluster_probes: &[node::CLUSTER],
     read: topology::topology,
     removal: RemovalMethod::Steps(removal::removal),
     conditions: &[

@@ -5,12 +5,21 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-use crate::engine::answer;
 use crate::engine::script::probe_argv;
+use crate::engine::{ClusterProbe, answer};
 use crate::model::{ContainerName, Known, Pod, Probe, ProbeOutput};
 
-/// ID of the probe.
+/// ID of the probe for the node itself.
 pub(super) const ID: &str = "elasticsearch";
+
+/// The probe whose requests the master answers. Without one they would block.
+pub(super) const CLUSTER: ClusterProbe = ClusterProbe {
+    id: "elasticsearch-cluster",
+    cluster_of: |outputs, pod| {
+        let node = NodeResponse::read(outputs, pod).ok()?;
+        node.master().map(str::to_owned)
+    },
+};
 
 /// Queries the local node over HTTP.
 const SCRIPT: &str = concat!(
@@ -22,13 +31,14 @@ const SCRIPT: &str = concat!(
 /// Last line of a complete response.
 const END: &str = "end";
 
-/// Creates the probe.
-pub(super) fn probe(container: &ContainerName) -> Probe {
-    Probe {
-        id: ID,
+/// Creates the probes.
+pub(super) fn probes(container: &ContainerName) -> Vec<Probe> {
+    let probe = |id, args: &[&str]| Probe {
+        id,
         container: container.clone(),
-        argv: probe_argv(SCRIPT, &[]),
-    }
+        argv: probe_argv(SCRIPT, args),
+    };
+    vec![probe(ID, &[]), probe(CLUSTER.id, &["cluster"])]
 }
 
 /// Response of one node. A part that is missing or was refused is unknown, with the reason.
@@ -191,24 +201,35 @@ struct ErrorResponse {
     error: serde_json::Value,
 }
 
+/// The documents in the output of a probe, by their keys.
+fn sections<'o>(
+    outputs: &[&'o ProbeOutput],
+    pod: &Pod,
+    id: &str,
+) -> Result<BTreeMap<&'o str, &'o str>, String> {
+    let text = answer::stdout_of(outputs, pod, id)?;
+    let mut lines: Vec<&str> = text.lines().collect();
+    if lines.pop() != Some(END) {
+        let why = if text.is_empty() {
+            "empty output"
+        } else {
+            "incomplete output"
+        };
+        return Err(why.to_owned());
+    }
+    Ok(lines
+        .iter()
+        .filter_map(|line| line.split_once(' '))
+        .collect())
+}
+
 impl NodeResponse {
     /// Parses the response of one pod. An incomplete response is an error as a whole.
     pub(super) fn read(outputs: &[&ProbeOutput], pod: &Pod) -> Result<Self, String> {
-        let text = answer::stdout_of(outputs, pod, ID)?;
-        let mut lines: Vec<&str> = text.lines().collect();
-        if lines.pop() != Some(END) {
-            let why = if text.is_empty() {
-                "empty output"
-            } else {
-                "incomplete output"
-            };
-            return Err(why.to_owned());
-        }
-        let sections: BTreeMap<&str, &str> = lines
-            .iter()
-            .filter_map(|line| line.split_once(' '))
-            .collect();
-        let part = |key: &str| sections.get(key).copied();
+        let mut documents = sections(outputs, pod, ID)?;
+        // Each part that is missing is unknown.
+        documents.extend(sections(outputs, pod, CLUSTER.id).unwrap_or_default());
+        let part = |key: &str| documents.get(key).copied();
         Ok(Self {
             root: document(part("root"))?,
             state: known(part("state")),

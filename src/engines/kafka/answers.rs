@@ -3,17 +3,40 @@
 use std::collections::BTreeSet;
 
 use crate::engine::answer::{self, identifier, one_line};
-use crate::engine::probed;
 use crate::engine::script::probe_argv;
 use crate::engine::sections::Sections;
+use crate::engine::{ClusterProbe, probed};
 use crate::model::{ContainerName, Pod, Probe, ProbeOutput};
 use crate::phrase::few;
 
-/// ID of the probe for partitions.
-pub(super) const TOPICS: &str = "kafka";
+/// ID of the probe for the identity of a server, which shows that it responds.
+pub(super) const SERVER: &str = "kafka";
 
-/// ID of the probe for the controller quorum.
-pub(super) const VOTERS: &str = "kafka-voters";
+/// The probe for partitions. A controller without a broker does not list them.
+pub(super) const TOPICS: ClusterProbe = ClusterProbe {
+    id: "kafka-topics",
+    cluster_of: |outputs, pod| {
+        let sections = Sections::read(outputs, pod, SERVER).ok()?;
+        (!is_only_controller(&sections)).then(|| cluster_id(&sections))
+    },
+};
+
+/// The probe for the controller quorum.
+pub(super) const VOTERS: ClusterProbe = ClusterProbe {
+    id: "kafka-voters",
+    cluster_of: |outputs, pod| Some(cluster_id(&Sections::read(outputs, pod, SERVER).ok()?)),
+};
+
+/// ID of the probe that lists the topics on the volumes again, after those of the cluster.
+const STORED: &str = "kafka-stored";
+
+fn is_only_controller(server: &Sections<'_>) -> bool {
+    server.text("roles").map(str::trim) == Ok("controller")
+}
+
+fn cluster_id(server: &Sections<'_>) -> String {
+    server.text("cluster").unwrap_or_default().trim().to_owned()
+}
 
 const SCRIPT: &str = concat!(
     include_str!("../env_or_file.sh"),
@@ -24,7 +47,7 @@ const SCRIPT: &str = concat!(
 
 /// Creates the probes.
 pub(super) fn probes(container: &ContainerName) -> Vec<Probe> {
-    [TOPICS, VOTERS]
+    [SERVER, TOPICS.id, VOTERS.id, STORED]
         .map(|id| Probe {
             id,
             container: container.clone(),
@@ -94,8 +117,10 @@ pub(super) struct Server<'a> {
     pub(super) rack: Option<&'a str>,
     /// The partitions of the cluster; `None` for a controller without a broker.
     pub(super) partitions: Option<Vec<Partition<'a>>>,
-    /// The topics with a partition on its volumes, one in each line.
-    stored_topics: &'a str,
+    /// The topics that had a partition on its volumes before and after `partitions` were read.
+    stored_topics: Vec<&'a str>,
+    /// Whether a tool fits below the memory limit of its container.
+    pub(super) has_room: bool,
 }
 
 impl Server<'_> {
@@ -110,7 +135,8 @@ impl Server<'_> {
         let is_hidden = |topic: &&str| !listed.contains(topic) && *topic != "__cluster_metadata";
         let hidden: Vec<String> = self
             .stored_topics
-            .lines()
+            .iter()
+            .copied()
             .filter(is_hidden)
             .map(one_line)
             .collect();
@@ -132,22 +158,10 @@ pub(super) struct Details<'a> {
 }
 
 pub(super) fn read_pods<'a>(pods: &[&'a Pod], outputs: &[&'a ProbeOutput]) -> ProbedPods<'a> {
-    let voters = |pod: &Pod| voters(Sections::read(outputs, pod, VOTERS)?.text("voters")?);
+    let voters = |pod: &Pod| voters(Sections::read(outputs, pod, VOTERS.id)?.text("voters")?);
     let mut all = probed::parse(pods, outputs, server).with_details(|pod| Details {
         voters: voters(pod),
     });
-    for probed in all.iter_mut() {
-        // Only the other probe shows that a controller responds.
-        if let (
-            Ok(Server {
-                partitions: None, ..
-            }),
-            Err(why),
-        ) = (&probed.server, &probed.details.voters)
-        {
-            probed.server = Err(why.clone());
-        }
-    }
     let ids: Vec<u32> = all.servers().map(|server| server.id).collect();
     for probed in all.iter_mut() {
         if let Some(id) = probed
@@ -161,9 +175,9 @@ pub(super) fn read_pods<'a>(pods: &[&'a Pod], outputs: &[&'a ProbeOutput]) -> Pr
 }
 
 fn server<'a>(outputs: &[&'a ProbeOutput], pod: &Pod) -> Result<Server<'a>, String> {
-    let sections = Sections::read(outputs, pod, TOPICS)?;
+    let sections = Sections::read(outputs, pod, SERVER)?;
     let optional = |name| sections.text(name).ok().map(str::trim);
-    Ok(Server {
+    let mut server = Server {
         id: sections
             .text("id")?
             .trim()
@@ -171,13 +185,29 @@ fn server<'a>(outputs: &[&'a ProbeOutput], pod: &Pod) -> Result<Server<'a>, Stri
             .map_err(|_| "its broker ID is unknown")?,
         cluster: optional("cluster"),
         rack: optional("rack"),
-        partitions: if optional("roles") == Some("controller") {
-            None
-        } else {
-            Some(partitions(sections.text("topics")?)?)
-        },
-        stored_topics: optional("stored").unwrap_or_default(),
-    })
+        partitions: None,
+        stored_topics: Vec::new(),
+        has_room: optional("memory").is_none(),
+    };
+    if is_only_controller(&sections) {
+        return Ok(server);
+    }
+
+    let topics = Sections::read(outputs, pod, TOPICS.id)?.text("topics")?;
+    server.partitions = Some(partitions(topics)?);
+
+    // ACLs hide topics without an error. One that was created or deleted meanwhile is not in both
+    // lists.
+    let before = optional("stored").unwrap_or_default();
+    if !before.is_empty() {
+        let after = Sections::read(outputs, pod, STORED)?.text("stored")?;
+        let after: BTreeSet<&str> = after.lines().collect();
+        server.stored_topics = before
+            .lines()
+            .filter(|topic| after.contains(topic))
+            .collect();
+    }
+    Ok(server)
 }
 
 impl<'a> ProbedPod<'a> {

@@ -1,7 +1,8 @@
 //! Kafka in KRaft mode: brokers hold replicas of partitions, controllers form the metadata quorum;
 //! many servers are both.
 //!
-//! Two probes per pod (`probe.sh`), in parallel because each starts a JVM. Changes are sent through
+//! Each tool starts a JVM, so one server is asked for the partitions and the voters, and the others
+//! only for their identity (`probe.sh`). Changes are sent through
 //! a remaining broker (`change.sh`). The recordings in `tests/data/kafka` are from Kafka 3.9.1.
 
 mod answers;
@@ -53,6 +54,8 @@ pub(super) const ENGINE: Engine = Engine {
     title: "Kafka",
     recognition: &FINGERPRINT,
     probes: |_, _, container| answers::probes(container),
+    cluster_probes: &[answers::TOPICS, answers::VOTERS],
+    client_start_seconds: 15,
     read: topology::topology,
     removal: RemovalMethod::Steps(removal::removal),
     conditions: &[judge::<WithId<removal::BrokerState>>],
@@ -62,8 +65,7 @@ pub(super) const ENGINE: Engine = Engine {
     ),
     resync: Resync::Planned(crate::engine::rebuild::unless_voter),
     is_verified: true,
-    // Only the second probe shows that a controller without a broker responds.
-    role_probes: &[answers::TOPICS, answers::VOTERS],
+    role_probes: &[answers::SERVER, answers::TOPICS.id],
     operations: Operations {
         pipes: &[(removal::NO_INPUT, removal::ADD_CONTROLLER)],
         ..removal::OPERATIONS

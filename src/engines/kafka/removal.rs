@@ -101,7 +101,8 @@ fn plan(probed_pods: &ProbedPods<'_>, request: &RemovalRequest<'_>) -> Result<Re
         |probed: &&ProbedPod<'_>| own.partitions.is_none() || probed.partitions().is_some();
     let reported = remaining()
         .filter(can_send)
-        .find_map(|probed| Some((probed, probed.details.voters.as_ref().ok()?)));
+        .filter_map(|probed| Some((probed, probed.details.voters.as_ref().ok()?)))
+        .min_by_key(|(probed, _)| !probed.server().is_some_and(|server| server.has_room));
     let (sender, voters) = reported.ok_or("no remaining server reports the cluster state")?;
     let via = request
         .remaining_server(&sender.pod.name())

@@ -15,13 +15,12 @@ fn pods() -> Vec<Pod> {
 /// Recorded output of the first `running` brokers.
 fn answers(topics: &str, voters: &str, running: usize) -> Vec<ProbeOutput> {
     let of = |ordinal| {
-        let (name, id) = (
-            format!("kafka-{ordinal}"),
-            format!("# id\n{}\n# end", ordinal + 1),
-        );
-        let topics = scene("kafka/3.9.1", &[("topics", topics)]).replace("# end", &id);
+        let name = format!("kafka-{ordinal}");
+        let server = format!("# id\n{}\n# end\n", ordinal + 1);
+        let topics = scene("kafka/3.9.1", &[("topics", topics)]);
         [
-            probe_stdout(&name, "kafka", &topics),
+            probe_stdout(&name, "kafka", &server),
+            probe_stdout(&name, "kafka-topics", &topics),
             probe_stdout(
                 &name,
                 "kafka-voters",
@@ -347,17 +346,17 @@ fn a_throttle_is_removed_only_if_the_tool_reports_it() {
 /// on brokers 0 and 3.
 fn servers(sections: [&str; 4]) -> (Vec<Pod>, Vec<ProbeOutput>) {
     let pods: Vec<Pod> = (0..4).map(|id| pod(&format!("kafka-{id}"))).collect();
-    let topics = "# topics\n\tTopic: t\tPartition: 0\tLeader: 0\tReplicas: 0,3\tIsr: 0,3\n";
+    let topics = "# topics\n\tTopic: t\tPartition: 0\tLeader: 0\tReplicas: 0,3\tIsr: 0,3\n# end\n";
     let voters = "# voters\nNodeId\n1\tJEXY\t9\t0\t5\t5\tLeader\n# end\n";
     let outputs = pods
         .iter()
         .zip(sections)
         .enumerate()
         .flat_map(|(id, (pod, sections))| {
-            let topics = if sections == CONTROLLER { "" } else { topics };
-            let text = format!("{topics}# id\n{id}\n{sections}# end\n");
+            let text = format!("# id\n{id}\n{sections}# end\n");
             [
                 probe_stdout(&pod.meta.name, "kafka", &text),
+                probe_stdout(&pod.meta.name, "kafka-topics", topics),
                 probe_stdout(&pod.meta.name, "kafka-voters", voters),
             ]
         });
@@ -419,13 +418,13 @@ fn a_controller_without_a_broker_votes_and_gets_no_partitions() {
     );
     let empty = EngineCheck::new("empty", &[("pod", "kafka-3"), ("id", "3")], "");
     assert_ne!(judge(&ENGINE, &pods, &outputs, &empty), Verdict::Holds);
-    let down: Vec<ProbeOutput> = outputs
+    let without_quorum: Vec<ProbeOutput> = outputs
         .into_iter()
-        .filter(|output| output.id == "kafka")
+        .filter(|output| output.id != "kafka-voters")
         .collect();
     assert_eq!(
-        role_names(&read(&ENGINE, &pods, &down)),
-        ["?", "?", "peer", "peer"]
+        blockers_of(&read(&ENGINE, &pods, &without_quorum), "kafka-1"),
+        ["quorum? the controller quorum is unknown (no result)"]
     );
 }
 
@@ -475,6 +474,8 @@ fn run_probe(id: &str, variables: &str, configuration: &str) -> String {
     let files = [
         ("kafka-topics.sh", tool),
         ("kafka-metadata-quorum.sh", tool),
+        // The server responds. With other arguments, this is the shell of the test.
+        ("bash", r#"[ "$1" = -c ] || exec /bin/bash "$@""#),
         ("server.properties", configuration),
         ("meta.properties", "node.id=7"),
     ];
@@ -489,7 +490,7 @@ fn the_id_on_the_volume_is_preferred_to_a_variable() {
                          broker.rack=a\n\
                          listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT";
     let output = run_probe("kafka", "KAFKA_NODE_ID=0", configuration);
-    assert!(output.ends_with("# id 7 # rack a # end"), "{output}");
+    assert!(output.starts_with("# id 7 # rack a "), "{output}");
 }
 
 #[cfg(target_os = "linux")]
@@ -499,7 +500,7 @@ fn the_topics_on_the_volume_are_listed_without_deleted_ones() {
       : >"$TEST/$log/partition.metadata"; done
         echo "log.dirs=/missing,$TEST" >>"$TEST/server.properties""#;
     let output = run_probe("kafka", logs, "listeners=PLAINTEXT://:9092");
-    assert!(output.contains("# stored pay-roll # id"), "{output}");
+    assert!(output.contains("# stored pay-roll # end"), "{output}");
 }
 
 #[cfg(target_os = "linux")]
@@ -510,7 +511,7 @@ fn the_tools_log_in_with_the_credentials_of_the_container() {
                 listener.security.protocol.map=CONTROLLER:SASL_PLAINTEXT,CLIENT:SASL_PLAINTEXT\n\
                 sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256";
     let output = run_probe(
-        "kafka",
+        "kafka-topics",
         r#"KAFKA_CLIENT_USERS=one,two KAFKA_CLIENT_PASSWORDS='a"b,c'"#,
         sasl,
     );
@@ -534,7 +535,7 @@ fn the_tools_log_in_with_the_credentials_of_the_container() {
     assert!(output.contains(r#"username="c" password="d";"#), "{output}");
     assert_eq!(
         run_probe("kafka", "", &controller),
-        "# roles controller # id 7 # end"
+        "# roles controller # id 7 # stored  # end"
     );
 }
 
@@ -551,12 +552,12 @@ fn the_tools_use_the_stores_of_a_listener_with_tls() {
                       ssl.truststore.certificates=BEGIN END ssl.keystore.location=/client.jks \
                       sasl.mechanism=PLAIN ";
     let output = run_probe(
-        "kafka",
+        "kafka-topics",
         "KAFKA_CLIENT_USER=one KAFKA_CLIENT_PASSWORD=secret",
         tls,
     );
     assert!(output.contains(properties), "{output}");
-    let output = run_probe("kafka", "", &tls.replace("SASL_SSL", "SSL"));
+    let output = run_probe("kafka-topics", "", &tls.replace("SASL_SSL", "SSL"));
     assert!(
         output.contains("security.protocol=SSL ssl.") && !output.contains("sasl"),
         "{output}"
@@ -565,17 +566,26 @@ fn the_tools_use_the_stores_of_a_listener_with_tls() {
 
 #[test]
 fn a_broker_with_topics_that_acls_hide_is_neither_safe_to_stop_nor_removed() {
-    let stores = |topics| {
-        replace_in_outputs(
-            &dynamic_quorum(),
-            "# id\n3",
-            &format!("# stored\n{topics}\n# id\n3"),
-        )
+    let stores_at_first = |before, after| {
+        let server = format!("# stored\n{before}\n# id\n3");
+        let mut outputs = replace_in_outputs(&dynamic_quorum(), "# id\n3", &server);
+        let stored = format!("# stored\n{after}\n# end\n");
+        outputs.push(probe_stdout("kafka-2", "kafka-stored", &stored));
+        outputs
     };
+    let stores = |topics| stores_at_first(topics, topics);
     let hidden = "it stores payroll, which the login may not describe (ACLs)";
     let mentions = |reasons: Vec<String>| reasons.iter().any(|reason| reason.contains("(ACLs)"));
     assert!(!mentions(blockers_of(
         &read(&ENGINE, &pods(), &stores("__cluster_metadata\no")),
+        "kafka-2"
+    )));
+    assert!(!mentions(blockers_of(
+        &read(
+            &ENGINE,
+            &pods(),
+            &stores_at_first("deleted\no", "created\no")
+        ),
         "kafka-2"
     )));
     assert!(

@@ -1,8 +1,11 @@
 # Defines `tool`, which runs one of Kafka's tools against the server of this container.
 PATH=$PATH:/opt/kafka/bin:/opt/bitnami/kafka/bin
-# The server uses the JMX port already: a tool with the same settings would not start.
-unset JMX_PORT KAFKA_JMX_OPTS KAFKA_OPTS
-export KAFKA_HEAP_OPTS=-Xmx128m
+# The options of the server are not for a tool: its JMX port is in use, and its heap does not fit twice.
+unset JMX_PORT KAFKA_OPTS JAVA_TOOL_OPTIONS JDK_JAVA_OPTIONS _JAVA_OPTIONS
+# Without a value, the scripts would start a JMX agent and the collector G1.
+export KAFKA_JMX_OPTS=-Djava.awt.headless=true KAFKA_JVM_PERFORMANCE_OPTS='-XX:+UseSerialGC -XX:TieredStopAtLevel=1'
+tool_mib=64
+start_jvm() { KAFKA_HEAP_OPTS="-Xms8m -Xmx$(heap_mib 48)m" "$@"; }
 started_with=$(cat /proc/[0-9]*/cmdline 2>/dev/null | tr '\0' '\n' | sed -n '/^kafka\.Kafka$/{n;p;q;}')
 for server_config in "$started_with" /opt/kafka/config/server.properties /opt/bitnami/kafka/config/server.properties \
   /etc/kafka/kafka.properties /dev/null; do
@@ -17,7 +20,8 @@ roles=$(setting process.roles)
 if [ "$roles" = controller ]; then
   listener=$(list_entry controller.listener.names '\(.*\)')
   port=$(list_entry listeners "$listener://.*:\([0-9]*\)")
-  bootstrap=--bootstrap-controller=127.0.0.1:${port:-9093}
+  port=${port:-9093}
+  bootstrap=--bootstrap-controller=127.0.0.1:$port
   user=$(env_or_file KAFKA_CONTROLLER_USER) password=$(env_or_file KAFKA_CONTROLLER_PASSWORD)
 else
   port=${KAFKA_PORT_NUMBER:-9092}
@@ -79,5 +83,5 @@ tool() (
     *) set -- "$bootstrap" ${file:+--command-config "$file"} "$@" ;;
   esac
   command -v "$name" >/dev/null 2>&1 || name=$name.sh
-  "$name" "$@"
+  with_room "$tool_mib" start_jvm "$name" "$@"
 )

@@ -8,6 +8,8 @@ password=$(env_or_file MONGO_INITDB_ROOT_PASSWORD MONGODB_ROOT_PASSWORD) databas
 if [ -z "$password" ]; then
   user=$(env_or_file MONGODB_CLUSTER_MONITOR_USER) password=$(env_or_file MONGODB_CLUSTER_MONITOR_PASSWORD)
 fi
+case $client in mongosh) client_mib=160 ;; *) client_mib=48 ;; esac
+run_client() { CLIENT_USER=${user:-root} CLIENT_PASSWORD=$password CLIENT_DATABASE=$database HOME=/tmp "$client" "$@"; }
 evaluate() { # SCRIPT ARGUMENT...
   script=$1
   shift
@@ -15,7 +17,7 @@ evaluate() { # SCRIPT ARGUMENT...
   for argument; do arguments="$arguments\"$(escaped "$argument")\","; done
   # The old shell cannot read its environment.
   printf '%s\n' "${user:-root}" "$password" "$database" |
-    CLIENT_USER=${user:-root} CLIENT_PASSWORD=$password CLIENT_DATABASE=$database HOME=/tmp "$client" --quiet --norc --nodb --eval '
+    with_room "$client_mib" run_client --quiet --norc --nodb --eval '
 var isMongosh = typeof process === "object", isRejected = false, args = ['"$arguments"'];
 var login = isMongosh ? [process.env.CLIENT_USER, process.env.CLIENT_PASSWORD, process.env.CLIENT_DATABASE] : cat("/dev/stdin").split("\n");
 function logIn(host) {

@@ -9,7 +9,7 @@ if [ -z "$password" ] && [ -r /etc/mysql/mysql-users-secret/root ]; then passwor
 if [ -n "$password" ]; then export MYSQL_PWD="$password"; fi
 server_host=localhost client_options=
 # shellcheck disable=SC2086 # several words
-run_client() { "$client" --connect-timeout=2 --batch -h "$server_host" -u "${user:-root}" $client_options "$@"; }
+run_client() { "$client" --connect-timeout="${probe_seconds:-2}" --batch -h "$server_host" -u "${user:-root}" $client_options "$@"; }
 # The MySQL Operator sets this variable, and has a user that logs in over the socket without a password.
 if [ -z "$user$password" ] && [ -n "${MYSQL_UNIX_PORT-}" ]; then
   user=localroot

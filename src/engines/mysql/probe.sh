@@ -27,7 +27,7 @@ done)
 group="SELECT * FROM performance_schema.replication_group_members; SELECT 'received' AS kubectl_stateful;
   SELECT RECEIVED_TRANSACTION_SET AS gtids FROM performance_schema.replication_connection_status WHERE CHANNEL_NAME = 'group_replication_applier';"
 options=
-session_settings='SET SESSION max_execution_time = 4000, lock_wait_timeout = 1;'
+session_settings="SET SESSION max_execution_time = ${probe_seconds:-4}000, lock_wait_timeout = 1;"
 case $server_info in
 *MariaDB*)
   replication='SHOW ALL SLAVES STATUS' replicas='SHOW SLAVE HOSTS' group=
@@ -35,7 +35,7 @@ case $server_info in
     FROM information_schema.processlist AS p JOIN information_schema.user_privileges AS u ON INSTR(u.GRANTEE, CONCAT('''', p.USER, '''@')) = 1
     WHERE u.PRIVILEGE_TYPE IN ('SUPER', 'READ_ONLY ADMIN') AND p.HOST <> 'localhost' AND p.COMMAND IN ('Sleep', 'Query', 'Execute')
     AND p.ID <> CONNECTION_ID();"
-  session_settings='SET SESSION max_statement_time = 4, lock_wait_timeout = 1;' ;;
+  session_settings="SET SESSION max_statement_time = ${probe_seconds:-4}, lock_wait_timeout = 1;" ;;
 5.* | 8.0.[0-9][!0-9]* | 8.0.1[0-9]* | 8.0.2[01]*) replication='SHOW SLAVE STATUS' replicas='SHOW SLAVE HOSTS' ;;
 *) replication='SHOW REPLICA STATUS' replicas='SHOW REPLICAS' ;;
 esac

@@ -1,7 +1,7 @@
 # Defines `get`, which reads from the monitoring port of the local server, and `request`, which logs in to the system account.
 get() {
-  if command -v wget >/dev/null 2>&1; then wget -q -T 3 -O - "http://127.0.0.1:8222$1"
-  else curl -sSf --max-time 3 "http://127.0.0.1:8222$1"; fi
+  if command -v wget >/dev/null 2>&1; then wget -q -T "${probe_seconds:-3}" -O - "http://127.0.0.1:8222$1"
+  else curl -sSf --max-time "${probe_seconds:-3}" "http://127.0.0.1:8222$1"; fi
 }
 # Prints the configuration file of the server that runs here. Sidecars can have the same file in their command line.
 settings() {

@@ -8,13 +8,13 @@ if ! command -v curl >/dev/null 2>&1 && ! command -v python3 >/dev/null 2>&1; th
 fi
 fetch() {
   if command -v curl >/dev/null 2>&1; then
-    curl -sk --noproxy '*' --connect-timeout 1 --max-time 2 "$1"
+    curl -sk --noproxy '*' --max-time "${probe_seconds:-2}" "$1"
   else
     python3 -c '
 import ssl, sys, urllib.request as web
 lax = ssl._create_unverified_context()
 opener = web.build_opener(web.ProxyHandler({}), web.HTTPSHandler(context=lax))
-sys.stdout.write(opener.open(sys.argv[1], timeout=2).read().decode())' "$1" 2>/dev/null
+sys.stdout.write(opener.open(sys.argv[1], timeout=int(sys.argv[2])).read().decode())' "$1" "${probe_seconds:-2}" 2>/dev/null
   fi
 }
 # Some listen on the pod's address only, some use TLS only. With the wrong scheme, the response is not JSON.

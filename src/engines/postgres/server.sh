@@ -17,8 +17,9 @@ if ! read_lock_file "${PGDATA:-${POSTGRESQL_DATA_DIR:-${PATRONI_POSTGRESQL_DATA_
     if read_lock_file "$working_dir"; then break; fi
   done
 fi
-export PGAPPNAME=kubectl-stateful PGCONNECT_TIMEOUT=2 PGCLIENTENCODING=UTF8
-export PGOPTIONS='-c statement_timeout=4000 -c lock_timeout=1000 -c client_min_messages=error -c search_path=pg_catalog'
+# A probe waits for a slow server. A script that changes something is repeated instead.
+export PGAPPNAME=kubectl-stateful PGCONNECT_TIMEOUT="${probe_seconds:-2}" PGCLIENTENCODING=UTF8
+export PGOPTIONS="-c statement_timeout=${probe_seconds:-4}s -c lock_timeout=1000 -c client_min_messages=error -c search_path=pg_catalog"
 # If user postgres has its own password, POSTGRES_USER is an ordinary user without access to all statistics.
 password=$(env_or_file POSTGRES_POSTGRES_PASSWORD POSTGRESQL_POSTGRES_PASSWORD)
 user=postgres
@@ -42,8 +43,9 @@ note_rejection() {
 login_psql() (
   if [ "$host" = 127.0.0.1 ]; then export PGSSLMODE="$loopback_ssl"; fi
   if is_password_rejected; then unset PGPASSWORD && export PGPASSFILE=/nonexistent; fi
-  PGDATABASE=$login_database exec ${psql_seconds:+timeout "$psql_seconds"} psql -XAtqw ${host:+-h "$host"} -U "$user" "$@"
+  ${psql_seconds:+with_timeout "$psql_seconds"} exec_psql "$@"
 )
+exec_psql() { PGDATABASE=$login_database exec psql -XAtqw ${host:+-h "$host"} -U "$user" "$@"; }
 # Sets $unquoted to the first value in $1, without its quotes and escapes, and $unread to the rest.
 unquote() {
   unquoted='' unread=$1 closing=' '
@@ -84,7 +86,7 @@ try_login() {
     for login_database in postgres template1 ${POSTGRES_DB:+"$POSTGRES_DB"}; do
       login_code=0
       # Only a superuser may set the options of a change.
-      login_reply=$(PGOPTIONS='-c statement_timeout=4000 -c search_path=pg_catalog' login_psql -c "SELECT 'superuser=' || rolname FROM pg_roles
+      login_reply=$(PGOPTIONS="-c statement_timeout=${probe_seconds:-4}s -c search_path=pg_catalog" login_psql -c "SELECT 'superuser=' || rolname FROM pg_roles
         WHERE oid = 10 OR rolsuper AND rolname = current_user ORDER BY oid DESC LIMIT 1" 2>&1 </dev/null) || login_code=$?
       if [ "$login_code" = 0 ]; then superuser=${login_reply##*superuser=} && return; fi
       case $login_reply in

@@ -6,10 +6,10 @@ use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
 
 use crate::engine::answer::identifier;
-use crate::engine::probed;
 use crate::engine::script::probe_argv;
 use crate::engine::sections::Sections;
 use crate::engine::voting_group::is_majority;
+use crate::engine::{ClusterProbe, probed};
 use crate::model::{
     Answer, ContainerName, Needs, Part, PartCopy, Pod, PodName, Probe, ProbeOutput,
 };
@@ -17,8 +17,15 @@ use crate::model::{
 /// ID of the probe for the cluster status.
 pub(super) const STATUS: &str = "rabbitmq";
 
-/// ID of the probe for the queues.
-const QUEUES: &str = "rabbitmq-queues";
+/// The probe for the queues. The sides of a network partition each have their own view of them.
+pub(super) const QUEUES: ClusterProbe = ClusterProbe {
+    id: "rabbitmq-queues",
+    cluster_of: |outputs, pod| {
+        let (_, mut cluster) = status(outputs, pod).ok()?;
+        cluster.running_nodes.sort();
+        Some(cluster.running_nodes.join(" "))
+    },
+};
 
 const SCRIPT: &str = concat!(
     include_str!("../sections.sh"),
@@ -28,7 +35,7 @@ const SCRIPT: &str = concat!(
 
 /// Creates the probes.
 pub(super) fn probes(container: &ContainerName) -> Vec<Probe> {
-    [STATUS, QUEUES]
+    [STATUS, QUEUES.id]
         .map(|id| Probe {
             id,
             container: container.clone(),
@@ -234,7 +241,7 @@ fn queues(outputs: &[&ProbeOutput], pod: &Pod) -> Result<Vec<Queue>, String> {
     struct EvalResult {
         value: Vec<Queue>,
     }
-    let mut queues = Sections::read(outputs, pod, QUEUES)?
+    let mut queues = Sections::read(outputs, pod, QUEUES.id)?
         .json::<EvalResult>("queues")?
         .value;
     queues.sort_by(|one, other| one.name.cmp(&other.name));

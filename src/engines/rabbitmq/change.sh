@@ -13,13 +13,13 @@ streams() {
   shift
   while [ $# -gt 1 ]; do
     vhost=$1 stream=$2
-    attempt rabbitmq-streams -q "$change" --vhost "$vhost" "$stream" "$node"
+    attempt tool rabbitmq-streams -q "$change" --vhost "$vhost" "$stream" "$node"
     shift 2
   done
 }
 # Removes the node from the cluster, with any queue replicas that it still has.
 forget() {
-  output=$(rabbitmqctl -q forget_cluster_node "$node" 2>&1) || case $output in
+  output=$(tool rabbitmqctl -q forget_cluster_node "$node" 2>&1) || case $output in
     *not_a_cluster_node*) ;;
     *) exit_on_error $? "$output" ;;
   esac
@@ -27,31 +27,31 @@ forget() {
 # In 4.3, the node's part of the stream coordinator survives a reset. It is no member any more, and keeps the others from starting one.
 # A new one is no member either, but only for a moment.
 delete_stale_coordinator() {
-  attempt rabbitmqctl -q eval "Name = rabbit_stream_coordinator, Id = {Name, '$node'},
+  attempt tool rabbitmqctl -q eval "Name = rabbit_stream_coordinator, Id = {Name, '$node'},
     IsStale = fun() -> is_pid(rpc:call('$node', erlang, whereis, [Name], 3000)) andalso
       case ra:members({Name, node()}) of {ok, Members, _} -> not lists:member(Id, Members); _ -> false end end,
     IsStale() andalso timer:sleep(3000) == ok andalso IsStale() andalso ra:force_delete_server(coordination, Id)."
 }
 case $action in
 shrink)
-  expect_no_output rabbitmq-queues -q shrink "$node" --errors-only
+  expect_no_output tool rabbitmq-queues -q shrink "$node" --errors-only
   streams delete_replica "$@"
   ;;
 grow)
   vhost_pattern=$1 queue_pattern=$2
   shift 2
-  expect_no_output rabbitmq-queues -q grow "$node" all --vhost-pattern "$vhost_pattern" --queue-pattern "$queue_pattern" --errors-only
+  expect_no_output tool rabbitmq-queues -q grow "$node" all --vhost-pattern "$vhost_pattern" --queue-pattern "$queue_pattern" --errors-only
   if [ $# -gt 0 ]; then delete_stale_coordinator; fi
   streams add_replica "$@"
   ;;
-drain | revive) attempt rabbitmq-upgrade -q -n "$node" "$action" ;;
+drain | revive) attempt tool rabbitmq-upgrade -q -n "$node" "$action" ;;
 leave)
-  attempt rabbitmqctl -q -n "$node" stop_app
+  attempt tool rabbitmqctl -q -n "$node" stop_app
   forget
   # It can join again as a new node.
-  attempt rabbitmqctl -q -n "$node" reset
+  attempt tool rabbitmqctl -q -n "$node" reset
   ;;
-join) attempt rabbitmqctl -q -n "$node" start_app ;;
+join) attempt tool rabbitmqctl -q -n "$node" start_app ;;
 forget) forget ;;
 esac
 ok

@@ -1,8 +1,8 @@
 //! RabbitMQ: quorum queues and streams have replicas on several nodes, classic queues exist on one
 //! node.
 //!
-//! Two probes per pod (`probe.sh`), in parallel because each starts an Erlang VM: cluster status
-//! and queues. Changes are sent through a remaining node (`change.sh`), which can control all
+//! Each probe (`probe.sh`) starts an Erlang VM: every node reports the cluster status, and one the
+//! queues. Changes are sent through a remaining node (`change.sh`), which can control all
 //! others. The recordings in `tests/data/rabbitmq` are from RabbitMQ 3.10.8 and 4.0.5.
 //!
 //! A short downtime of a node needs no preparation: on shutdown it transfers its queue leaders
@@ -51,6 +51,8 @@ pub(super) const ENGINE: Engine = Engine {
     title: "RabbitMQ",
     recognition: &FINGERPRINT,
     probes: |_, _, container| answers::probes(container),
+    cluster_probes: &[answers::QUEUES],
+    client_start_seconds: 15,
     read: topology::topology,
     removal: RemovalMethod::Steps(removal::removal),
     conditions: &[judge::<WithId<removal::NodeState>>],

@@ -4,7 +4,7 @@ probe_id=$1
 if [ "$probe_id" = rabbitmq-queues ]; then
   # Like `list_queues`, but for all virtual hosts at once, and with the node of classic queues. The delayed message plugin keeps
   # its messages in a table on one node, so they are listed like a classic queue.
-  print_section queues rabbitmqctl -q eval --formatter json '
+  print_section queues tool rabbitmqctl -q eval --formatter json '
     [(maps:from_list(I))#{home => try node(proplists:get_value(pid, I)) catch _:_ -> none end}
      || V <- rabbit_vhost:list_names(), I <- rabbit_amqqueue:info_all(V, [name, type, durable, members, online, pid])] ++
     [#{name => {resource, <<"/">>, queue, <<"(delayed messages)">>}, type => classic, durable => true, members => <<>>, online => <<>>, home => N}
@@ -13,7 +13,7 @@ if [ "$probe_id" = rabbitmq-queues ]; then
           undefined -> false; Size when is_integer(Size) -> Size > 0
         end].' || exit
 else
-  print_section status rabbitmqctl -q cluster_status --formatter json || exit
+  print_section status tool rabbitmqctl -q cluster_status --formatter json || exit
   printf '# node\n%s\n' "${RABBITMQ_NODENAME:-${RABBITMQ_NODE_NAME:-rabbit@$(hostname)}}"
 fi
 echo '# end'

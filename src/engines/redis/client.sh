@@ -42,9 +42,9 @@ case $server_kind:${first_login-} in
   server:rejected) log_in_as '' '' ;;
   *) log_in_as '' "$password" ;;
 esac
-# Do not leave clients behind if the server hangs.
-with_timeout='' host='' socket='' directives=''
-if command -v timeout >/dev/null 2>&1; then with_timeout='timeout 20'; fi
+# Do not leave clients behind if the server hangs. A probe has a timeout as a whole.
+run_client='with_timeout 20' host='' socket='' directives=''
+if [ -n "${probe_seconds-}" ]; then run_client=; fi
 use_tls() {
   encrypted=yes
   tls_authority=$(env_or_file REDIS_TLS_CA_FILE VALKEY_TLS_CA_FILE REDIS_SENTINEL_TLS_CA_FILE)
@@ -65,7 +65,7 @@ cli() {
       set -- --tls ${tls_authority:+--cacert "$tls_authority"} ${tls_certificate:+--cert "$tls_certificate"} ${tls_key:+--key "$tls_key"} "$@"
     fi
   fi
-  $with_timeout "$client" ${login:+--user "$login"} "$@"
+  $run_client "$client" ${login:+--user "$login"} "$@"
 }
 # Prints the output, or fails if it is empty or an authentication error: the client exits with 0 in both cases.
 print_reply() {

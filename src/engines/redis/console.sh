@@ -11,5 +11,5 @@ if [ "$*" = '--rdb -' ]; then
   case $("$client" --help 2>&1) in *'"-" to write to stdout'*) ;; *) echo "this $client cannot print a dump" >&2 && exit 1 ;; esac
 fi
 # The client replaces this shell, so that it alone receives Ctrl-C.
-with_timeout='exec'
+run_client='exec'
 cli "$@"

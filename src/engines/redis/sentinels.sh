@@ -16,7 +16,7 @@ print_sentinel() {
 # for one, and only at the address of a sentinel pod. Otherwise it sets $refusal, and fails with 1 if
 # there is no response, or with 2.
 use_sentinel() {
-  host=${1%:*} port=${1##*:} socket='' with_timeout=${with_timeout:+timeout 2}
+  host=${1%:*} port=${1##*:} socket='' run_client='with_timeout 2'
   log_in_as '' ''
   case $(cli PING 2>&1 </dev/null) in
     PONG) return 0 ;;
@@ -62,8 +62,8 @@ list_sentinels() (
 # Every sentinel publishes its address on the server, but only every two seconds. So the port is kept in memory for the next time.
 port_file=$TMPDIR/kubectl-stateful.sentinel-port
 announced_port() {
-  [ -n "$with_timeout" ] || return 0
-  (with_timeout='timeout 2.5' && cli SUBSCRIBE __sentinel__:hello </dev/null) | {
+  command -v sleep >/dev/null || return 0
+  (run_client='with_timeout 2.5' && cli SUBSCRIBE __sentinel__:hello </dev/null) | {
     while IFS=, read -r _ announced _; do
       case $announced in '' | *[!0-9]*) ;; *) echo "$announced" | tee "$port_file" 2>/dev/null && break ;; esac
     done

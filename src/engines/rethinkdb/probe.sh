@@ -15,7 +15,7 @@ if [ -z "$query" ]; then
 fi
 exec 3<>/dev/tcp/127.0.0.1/${RETHINKDB_DRIVER_PORT:-28015} || exit 1
 { printf "\x20\x2d\x0c\x40"; number ${#CLIENT_PASSWORD}; printf "%s\xc7\x70\x69\x7e" "$CLIENT_PASSWORD"; } >&3
-IFS= read -r -d "" -t 4 hello <&3
+IFS= read -r -d "" -t "${probe_seconds:-4}" hello <&3
 if [ "$hello" != SUCCESS ]; then echo "${hello:-no response}" >&2; exit 1; fi
 { printf "\1\0\0\0\0\0\0\0"; number ${#query}; printf "%s" "$query"; } >&3
 set -- $(head -c 12 <&3 | od -An -v -tu1)

@@ -1,12 +1,14 @@
 //! Scripts with programs that only print. `tests/scripts` runs others on real servers.
 
 use std::fs;
-use std::io::Write as _;
+use std::io::{BufRead as _, BufReader, Write as _};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use crate::engine::script::change_argv;
+use itertools::iproduct;
+
+use crate::engine::script::{change_argv, probe_argv};
 use crate::model::{Answer, Outcome, Script};
 
 /// The shells of common images, if they are installed.
@@ -197,9 +199,8 @@ fn a_repeated_script_runs_once_for_each_request_and_its_shell_ends_when_idle() {
             .write_all((Script::of(&argv).unwrap().input(false) + "1\n").as_bytes())
             .unwrap();
         let output = process.wait_with_output().unwrap();
-        // BusyBox reports the signal instead of the timeout.
         assert_eq!(
-            String::from_utf8_lossy(&output.stdout).replace("143", "124"),
+            String::from_utf8_lossy(&output.stdout),
             "it's|3\nit's|124\n",
             "{shell:?}"
         );
@@ -208,4 +209,79 @@ fn a_repeated_script_runs_once_for_each_request_and_its_shell_ends_when_idle() {
             "PostgreSQL as process 1 may take another exit code for a crash"
         );
     }
+}
+
+/// Process 1 of a container is its server, which reaps no orphans: like `sleep` here.
+#[cfg(target_os = "linux")]
+#[test]
+#[ignore = "needs root"]
+fn a_probe_leaves_no_process_to_the_server() {
+    let ends = "echo answer | cat";
+    let hangs = "reply=$(sleep 600 | cat); sleep 600";
+    for (shell, (script, expected)) in iproduct!(shells(), [(ends, 0), (hangs, 124)]) {
+        let probe = [&Script::timeout_prefix(2)[1..], &Script::argv(script, &[])].concat();
+        let count = r#"{ "$@" >/dev/null; code=$?; sleep 1.5; set -- /proc/[0-9]*
+            echo "$code $#"; } & exec sleep 600"#;
+        let mut container = Command::new("unshare")
+            .args([
+                "--pid",
+                "--kill-child",
+                "--mount-proc",
+                "sh",
+                "-c",
+                count,
+                "sh",
+            ])
+            .args(shell)
+            .args(probe)
+            .stdout(Stdio::piped())
+            .stderr(Stdio::null())
+            .spawn()
+            .unwrap();
+        let mut line = String::new();
+        BufReader::new(container.stdout.take().unwrap())
+            .read_line(&mut line)
+            .unwrap();
+        container.kill().unwrap();
+        container.wait().unwrap();
+        // The server, and the shell that counts.
+        assert_eq!(line, format!("{expected} 2\n"), "{shell:?}: {script}");
+    }
+}
+
+/// Runs a tool that needs 64 MiB in a container with these files of its control group.
+#[cfg(target_os = "linux")]
+fn run_tool(membership: &str, files: &[(&str, u64)], stat: &str) -> String {
+    let mut script = format!("mkdir -p $TEST/memory; echo '{membership}' >$TEST/cgroup\n");
+    for (name, mib) in files {
+        let line = format!("echo {} >$TEST/{name}\n", mib << 20);
+        script.push_str(&line);
+    }
+    let line = format!("printf '{stat}' | tee $TEST/memory.stat >$TEST/memory/memory.stat\n");
+    script.push_str(&line);
+    script.push_str("with_room 64 heap_mib 48\n");
+    let directories = ["/sys/fs/cgroup", "/proc/self"];
+    probe_output(&probe_argv(&script, &[]), "", &directories, &[])
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn a_tool_starts_only_with_room_below_the_memory_limit() {
+    let no_room = "the container has less than 64 MiB free below its memory limit";
+    let v1 = [
+        ("memory/memory.limit_in_bytes", 768),
+        ("memory/memory.usage_in_bytes", 758),
+    ];
+    let v2 = [("memory.max", 768), ("memory.current", 758)];
+    let of_v1 = "5:cpu,cpuacct:/pod\n4:memory:/pod\n0::/";
+    // 30 and 40 MiB of page cache. Shared memory cannot be reclaimed.
+    let cached = "active_file 31457280\\ninactive_file 41943040\\nshmem 104857600\\n";
+    let cached_in_v1 = cached.replace("inactive", "total_inactive");
+    let cached_in_v1 = format!("total_{cached_in_v1}");
+
+    assert_eq!(run_tool(of_v1, &v1, "total_rss 1\\n"), no_room);
+    assert_eq!(run_tool(of_v1, &v1, &cached_in_v1), "32");
+    assert_eq!(run_tool("0::/", &v2, "anon 1\\n"), no_room);
+    assert_eq!(run_tool("0::/", &v2, cached), "32");
+    assert_eq!(run_tool("0::/", &[], ""), "128", "without a limit");
 }

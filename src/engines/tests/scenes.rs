@@ -193,10 +193,8 @@ fn sectioned_scenes() -> Vec<Scene> {
             let topics = scene("kafka/3.9.1", &[("topics", "topics-healthy")]);
             let voters = scene("kafka/3.9.1", &[("voters", "voters-healthy")]);
             vec![
-                (
-                    "kafka",
-                    append_section(&topics, &format!("# id\n{}", ordinal + 1)),
-                ),
+                ("kafka", format!("# id\n{}\n# end\n", ordinal + 1)),
+                ("kafka-topics", topics),
                 ("kafka-voters", voters),
             ]
         }),

@@ -29,7 +29,7 @@ if [ $# -gt 0 ]; then
   cd "$process/cwd" 2>/dev/null || :
   # ZooKeeper's own scripts read client credentials from CLIENT_JVMFLAGS, too.
   # shellcheck disable=SC2086 # a list of flags
-  attempt "$(printf '%s\n' "$cmdline" | head -n 1)" -Xmx64m ${CLIENT_JVMFLAGS-} -cp "$path" \
+  attempt with_room 64 "$(printf '%s\n' "$cmdline" | head -n 1)" -Xms8m -Xmx24m -XX:TieredStopAtLevel=1 ${CLIENT_JVMFLAGS-} -cp "$path" \
     org.apache.zookeeper.ZooKeeperMain -server "127.0.0.1:$port" "$@"
   ok
 fi

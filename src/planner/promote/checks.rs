@@ -276,7 +276,7 @@ pub(super) fn check_roles_known(situation: &Situation<'_>, except: &[PodName]) -
                 ))
                 .requirement("a member with an unknown role may accept writes")
                 .fix(text!(
-                    "{} shows how to bring it back, or to replace it",
+                    "see why it does not respond: {}",
                     situation.command("status", "")
                 ))
         })

@@ -31,7 +31,7 @@ pub(super) fn find(
         return Err(checks::primary_responds(&primary.pod));
     }
 
-    let unresponsive = unresponsive(situation);
+    let unresponsive = situation.unresponsive();
     if unresponsive.is_empty() {
         return Err(Rule::NoPrimary
             .permanent("all members respond, and none is the primary")
@@ -70,16 +70,6 @@ fn repair_hint(situation: &Situation<'_>, request: &Promote) -> Text {
         );
     }
     text!("{} shows what is wrong", situation.command("status", ""))
-}
-
-/// The members in range whose role is unknown.
-pub(super) fn unresponsive(situation: &Situation<'_>) -> Vec<PodName> {
-    let rows = situation
-        .database
-        .rows
-        .iter()
-        .filter(|row| row.wanted && row.role.value().is_none());
-    rows.map(|row| row.pod.clone()).collect()
 }
 
 /// Finds the primary among several members that do not respond: the user, a Service, a role label
@@ -299,7 +289,8 @@ pub(super) fn failed_at(
 
 /// The members besides the failed primary that do not respond.
 pub(super) fn unreachable_replicas(situation: &Situation<'_>, failed: &PodName) -> Vec<PodName> {
-    unresponsive(situation)
+    situation
+        .unresponsive()
         .into_iter()
         .filter(|pod| pod != failed)
         .collect()

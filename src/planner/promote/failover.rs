@@ -3,7 +3,7 @@
 use super::clients::plan_failover_routing;
 use super::parts::{PlanParts, ask_engine};
 use super::phases::{self, Promoted, only_primaries};
-use super::{Planning, candidates, failed_primary, fence, loss, pod_fence, role_reset};
+use super::{Planning, candidates, fence, loss, pod_fence, role_reset};
 use crate::engine::{FailedPrimary, FailoverDetails, PromotionRequest, Redirect, Rejoin};
 use crate::model::{Objection, PodName};
 use crate::phrase::{Text, text};
@@ -213,7 +213,7 @@ pub(super) fn guard_undo<Details>(phases: &mut [Phase], parts: &PlanParts<Detail
 
 /// A note if the new primary would not be recreated while other members are down.
 fn ordered_ready_note(situation: &Situation<'_>, to: &PodName) -> Option<Text> {
-    let down = failed_primary::unresponsive(situation);
+    let down = situation.unresponsive();
     let awaited = fence::awaited_member(situation, to, &down)?;
     Some(text!(
         "do not delete pod/{to}: with OrderedReady, it would wait for {awaited}"

@@ -1,7 +1,7 @@
 //! The steps that keep a former primary from starting, and those with which it rejoins as a
 //! replica.
 
-use super::failed_primary::{locate, unresponsive, why_stop_is_unconfirmed};
+use super::failed_primary::{locate, why_stop_is_unconfirmed};
 use super::{Planning, clients, pod_fence};
 use crate::engine::{AcceptedLoss, FailedPrimary, Rejoin, Unreplicated};
 use crate::model::{Known, NodeName, Objection, PodManagement, PodName, Resource, Rule, Verdict};
@@ -32,7 +32,8 @@ pub(super) fn fenced_members(situation: &Situation<'_>) -> impl Iterator<Item = 
             (pod.node.is_none() && !pod.is_fenced()) || pod.meta.deleting.is_some()
         })
     };
-    let fenced = unresponsive(situation)
+    let fenced = situation
+        .unresponsive()
         .into_iter()
         .filter(move |pod| situation.is_fenced(pod) && is_stopped(pod));
     fenced.filter_map(|pod| locate(situation, &pod).ok())
@@ -394,7 +395,7 @@ pub(super) fn can_start(situation: &Situation<'_>, failed: &FailedPrimary) -> Re
     if let Some(node) = cordoned_node(situation, failed) {
         return Err(format!("node/{node} is cordoned"));
     }
-    let mut fenced = unresponsive(situation);
+    let mut fenced = situation.unresponsive();
     fenced.retain(|pod| situation.is_fenced(pod));
     if let Some(first) = awaited_member(situation, &failed.pod, &fenced) {
         return Err(format!("{first} must rejoin first (OrderedReady)"));

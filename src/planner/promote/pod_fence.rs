@@ -1,7 +1,6 @@
 //! The fence of a user who may not patch PVs: a finalizer on the pod of the former primary. The pod
 //! keeps its name after it has stopped, so the StatefulSet controller creates no new one.
 
-use super::failed_primary::unresponsive;
 use super::fence::{awaited_member, set_fence};
 use crate::engine::FailedPrimary;
 use crate::model::{FENCE_FINALIZER, Objection, Pod, PodName, Rule};
@@ -34,7 +33,7 @@ pub(super) fn check_next_pod(
         return None;
     }
     let member = &failed.pod;
-    let down = unresponsive(situation);
+    let down = situation.unresponsive();
     let awaited = awaited_member(situation, member, &down)?;
     Some(
         Rule::Fence

@@ -142,9 +142,7 @@ fn check_not_ready(situation: &Situation<'_>, member: &PodName) -> Option<Object
         Rule::Unresponsive
             .transient(format!("{member} is ready, but does not respond"))
             .requirement("it may be part of a working majority")
-            .fix(
-                "if its node has just failed, wait a minute; if it is slow, raise --probe-timeout",
-            ),
+            .fix("if its node has just failed, wait a minute"),
     )
 }
 

@@ -171,7 +171,7 @@ pub(super) fn answer(kind: &str, all: &[Member], own: usize, call: &Call) -> Opt
         }
         "mongodb" => mongodb(all, own),
         "elasticsearch" | "elasticsearch-without-indices" | "opensearch" => {
-            elasticsearch(kind, all, own)
+            elasticsearch(kind, all, own, &args)
         }
         "kafka" => kafka(all, own, args[0]),
         "cassandra" => {
@@ -468,7 +468,7 @@ fn mongodb(all: &[Member], own: usize) -> String {
 }
 
 /// The roles of a node follow from the name of its StatefulSet; the only StatefulSet has all roles.
-fn elasticsearch(kind: &str, all: &[Member], own: usize) -> String {
+fn elasticsearch(kind: &str, all: &[Member], own: usize, args: &[&str]) -> String {
     let is_only_set = all.iter().all(|member| member.set == all[0].set);
     let roles = |member: &Member| match member.set.rsplit('-').next().unwrap() {
         _ if is_only_set => "dimr",
@@ -497,7 +497,7 @@ fn elasticsearch(kind: &str, all: &[Member], own: usize) -> String {
             .collect(),
         shards: shards.collect(),
     };
-    let text = cluster.answer(&all[own].pod);
+    let text = cluster.answer(&all[own].pod, args);
     if kind != "elasticsearch-without-indices" {
         return text;
     }
@@ -528,6 +528,9 @@ fn kafka(all: &[Member], own: usize, probe: &str) -> String {
     if is_apart && own < 3 {
         return sections([("roles", "controller"), ("id", &id)]);
     }
+    if probe != "kafka-topics" {
+        return sections([("id", &*id), ("stored", "o")]);
+    }
     let (leader, brokers) = if is_apart { (4, "4,5,6") } else { (1, "1,2,3") };
     let head = recorded("kafka/3.9.1/topics-healthy.txt")
         .lines()
@@ -537,5 +540,5 @@ fn kafka(all: &[Member], own: usize, probe: &str) -> String {
     let topics = format!(
         "{head}\n\tTopic: o\tPartition: 0\tLeader: {leader}\tReplicas: {brokers}\tIsr: {brokers}"
     );
-    sections([("topics", &*topics), ("id", &id)])
+    sections([("topics", &*topics)])
 }

@@ -6,8 +6,8 @@ use crate::analyze::facts::context::{DatabaseContext, OrdinalContext, SetContext
 use crate::analyze::facts::state::{PATIENCE_SECONDS, STARTUP_GRACE_SECONDS};
 use crate::analyze::names;
 use crate::model::{
-    Answer, Code, Finding, Known, Member, Node, Obstacle, Recognised, Resource, Role, Severity,
-    Subject, Topology,
+    Answer, Code, Command, ContainerName, Finding, Known, Member, Node, Obstacle, Recognised,
+    Request, Resource, Role, Severity, Subject, Topology,
 };
 use crate::phrase::Quote;
 use crate::{engines, phrase};
@@ -22,6 +22,9 @@ const EXPLAIN_IDLE_MEMBERS: [Code; 4] = [
 
 /// The states in which a member copies the data: of Redis, Group Replication and MongoDB.
 const SYNCING: [&str; 3] = ["syncing", "recovering", "STARTUP2"];
+
+/// More than the largest tool of an engine needs.
+const TOOL_MEMORY_BYTES: u64 = 256 << 20;
 
 /// The note for a new pod that copies the data.
 pub(crate) fn first_sync(
@@ -163,7 +166,8 @@ pub(crate) fn find_unresponsive(
 }
 
 /// Reports the servers that could not be queried, once for each obstacle. They are not known to be
-/// broken, so this is only a note, unless the user of the pod does not exist.
+/// broken, so this is only a note, unless the user of the pod does not exist, or its memory is
+/// nearly used up.
 pub(crate) fn find_unqueried(
     database: &DatabaseContext<'_>,
     recognised: &Recognised,
@@ -205,6 +209,11 @@ pub(crate) fn find_unqueried(
                 obstacle.to_string(),
                 "the query needs it, and the server may be well",
             ),
+            Obstacle::NoMemory { .. } => (
+                Code::NotRead,
+                obstacle.to_string(),
+                "the tool of the query was not started, because it could get the server OOM-killed",
+            ),
             Obstacle::Forbidden => (
                 Code::NotRead,
                 "missing permission to create pods/exec".to_owned(),
@@ -225,8 +234,41 @@ pub(crate) fn find_unqueried(
             findings.push(finding.why(consequence).option(cure, None));
             continue;
         }
+        if let Obstacle::NoMemory { container, .. } = obstacle {
+            let command = more_memory(database, &pods[0], container);
+            finding.severity = Severity::Warning;
+            finding = finding.option("raise the memory limit", command);
+        }
         findings.push(finding.why(format!(
             "{why}; unknown counts as unsafe, so changes are refused"
         )));
     }
+}
+
+/// The command that makes room for a tool beside a server; `None` if only a restart can change the
+/// limit.
+fn more_memory(
+    database: &DatabaseContext<'_>,
+    pod: &str,
+    container: &ContainerName,
+) -> Option<Command> {
+    let mut sets = database.sets.iter();
+    let set = sets.find(|set| set.workload.has_member(pod))?;
+    let mut containers = set.workload.template.containers.iter();
+    let container = containers.find(|spec| spec.name == *container)?;
+    let old_request = container.requests.memory_bytes?;
+    let old_limit = container.limits.memory_bytes?;
+
+    let limit_bytes = old_limit.saturating_add(TOOL_MEMORY_BYTES);
+    // A resize cannot change the QoS class of a pod.
+    let request_bytes = if old_request == old_limit {
+        limit_bytes
+    } else {
+        old_request
+    };
+    Some(set.plugin(Request::ResizeMemory {
+        set: set.workload.name(),
+        request_bytes,
+        limit_bytes,
+    }))
 }

@@ -43,7 +43,7 @@ publish() {
 publish_stream() {
   while :; do
     echo data >next
-    timeout 600 dd bs=65536 count="$chunk_blocks" iflag=fullblock >>next
+    with_timeout 600 dd bs=65536 count="$chunk_blocks" iflag=fullblock >>next
     if [ "$(stat -c %s next)" = 5 ]; then return; fi
     publish
   done

@@ -58,12 +58,14 @@ password_of() {
   esac
   printf %s "$secret"
 }
-# Runs psql on the admin console, for at most $1 seconds. The `timeout` of BusyBox leaves a process for a second, which would keep the
-# output of the script open.
+# Runs psql on the admin console, for at most $1 seconds.
 console() {
   limit=$1
   shift
-  PGPASSWORD=$admin_password timeout "$limit" psql -XAqw -F "$tab" -P footer=off -v ON_ERROR_STOP=1 -h "$admin_host" -p "$port" -U "$admin" -d pgbouncer "$@" 3>&-
+  with_timeout "$limit" console_psql "$@"
+}
+console_psql() {
+  PGPASSWORD=$admin_password psql -XAqw -F "$tab" -P footer=off -v ON_ERROR_STOP=1 -h "$admin_host" -p "$port" -U "$admin" -d pgbouncer "$@"
 }
 # Finds a login that may pause. If there is none, it fails with the reason in $refusal.
 log_in() {

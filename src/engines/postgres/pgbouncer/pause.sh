@@ -15,8 +15,8 @@ echo $$ >"$marker"
 ) </dev/null >/dev/null 2>&1 3>&- 9<&- &
 # PAUSE interrupts logins to the server, and each failed one would block its pool for server_login_retry.
 attempt console 3 -c 'SET server_login_retry = 0'
-# Succeeds for the exit codes of `timeout` in GNU and in BusyBox, after which the pool stays paused, and if this step is repeated.
-was_paused() { case "$1 $answer" in 124* | 143* | *'already suspended/paused'*) ;; *) printf '%s\n' "$answer" >&2 && return 1 ;; esac }
+# Succeeds for a timeout, after which the pool stays paused, and if this step is repeated.
+was_paused() { case "$1 $answer" in 124* | *'already suspended/paused'*) ;; *) printf '%s\n' "$answer" >&2 && return 1 ;; esac }
 waiting=
 pause_pool() {
   { answer=$(console "$patience" -c "PAUSE ${1:+\"$1\"}" 2>&1) || was_paused $?; } &

@@ -11,7 +11,7 @@ connect_to_upstream() {
   (
     export RECEIVER_PASSWORD="$1"
     # \connect of PostgreSQL 17 has no timeout, and the upstream server may hang.
-    if timeout 1 true 2>/dev/null; then psql_seconds=3; fi
+    psql_seconds=3
     login_psql -v ON_ERROR_STOP=1 2>&1 <<'END'
 SELECT setting || CASE WHEN setting !~ '^postgres(ql)?://' THEN ' replication=true application_name=kubectl-stateful'
   ELSE CASE WHEN setting ~ '[?]' THEN '&' ELSE '?' END || 'replication=true&application_name=kubectl-stateful' END AS conninfo, sender_port

@@ -150,7 +150,7 @@ print_declarations() {
 print_filed() (
   scratch=$state.$$
   mkdir -m 700 "$scratch" || exit
-  $with_timeout "${client%-cli}-server" --port 0 --unixsocket "$scratch/s" --dir "$scratch" </dev/null >/dev/null 2>&1 3>&- &
+  "${client%-cli}-server" --port 0 --unixsocket "$scratch/s" --dir "$scratch" </dev/null >/dev/null 2>&1 3>&- &
   trap 'kill $! 2>/dev/null || true; wait; rm -rf "$scratch"' EXIT
   socket=$scratch/s polls=150
   log_in_as '' ''
