@@ -47,9 +47,10 @@ ROUNDS := 14
 soak: root ## random jobs with random faults, 15 in each round; SEED=N: from that seed on, instead of a new one; ROUNDS=N
 	@tests/soak $(ROUNDS) $(SEED)
 
-bench: ## measure the plugin against kubectl and the engines' own tools: 30,000 pods, scale-downs, switchovers, migrations
+bench: ## measure the plugin against kubectl and the engines' own tools: 30,000 pods, probes, scale-downs, switchovers, migrations
 	@tests/bench/run
 	tests/bench/scaling
+	tests/bench/probes
 	tests/bench/promote
 	tests/bench/restart
 	EXCHANGE=1 tests/bench/restart
