@@ -145,8 +145,8 @@ fn without_gtids_a_consumer_is_named_and_a_drifted_replica_is_not_called_lossles
         "CREATE USER debezium IDENTIFIED BY 'debezium'; GRANT REPLICATION SLAVE ON *.* TO debezium",
     );
     oracle.sh(
-        "MYSQL_PWD=debezium background mysqlbinlog -R -h my-rw -u debezium --stop-never \
-         --connection-server-id=5400 binlog.000001",
+        "MYSQL_PWD=debezium PATH=$PATH:/opt/tests background mysqlbinlog -R -h my-rw \
+         -u debezium --stop-never --connection-server-id=5400 binlog.000001",
     );
     oracle.until(
         "my-0",

@@ -32,7 +32,7 @@ pub(crate) const MYSQL: Fixture = Fixture {
             GET_SOURCE_PUBLIC_KEY = 1, SOURCE_CONNECT_RETRY = 1,
             SOURCE_RETRY_COUNT = 1000000, SOURCE_HEARTBEAT_PERIOD = 2; START REPLICA"
         fi"#,
-    programs: "mysql mysqlbinlog",
+    programs: "mysql",
     stop: "TERM",
 };
 

@@ -5,7 +5,7 @@
 NEEDED=(containerd=containerd crun=crun /usr/lib/cni/bridge=containernetworking-plugins busybox=busybox-static ip=iproute2 nft=nftables
   iptables=iptables
   conntrack=conntrack curl=curl openssl=openssl python3=python3 mmdebstrap=mmdebstrap nsenter=util-linux flock=util-linux sysctl=procps
-  mkfs.xfs=xfsprogs)
+  mkfs.xfs=xfsprogs cc=gcc)
 # For images with a pom.xml: their servers run on Java.
 NEEDED_JAVA=(mvn=maven javac=default-jdk-headless)
 

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Becomes the server, as its own user. The contract is that of the official images: anybody may connect, unless a
-# configuration says otherwise.
+# configuration says otherwise; new files are private; and a server gets the modules of the image as arguments.
 set -eu
 name=redis
 if command -v valkey-server >/dev/null; then name=valkey; fi
@@ -9,12 +9,15 @@ case ${1-} in
 esac
 if [ "${1-}" = "$name-server" ]; then
   if [ "$(id -u)" = 0 ]; then
-    find . ! -user "$name" -exec chown "$name": {} +
-    exec setpriv --reuid="$name" --regid="$name" --clear-groups "$0" "$@"
+    find . ! -user "$name" -exec chown "$name:$name" {} +
+    # With its path, because the shell of BusyBox prefers its own setpriv, which cannot change the user.
+    exec /usr/bin/setpriv --reuid="$name" --regid="$name" --clear-groups "$0" "$@"
   fi
-  case " $* " in
-  *' --sentinel '* | *' --protected-mode '*) ;;
-  *) set -- "$@" --protected-mode no ;;
-  esac
+  umask 0077
+  case " $* " in *' --sentinel '*) exec "$@" ;; esac
+  case " $* " in *' --protected-mode '*) ;; *) set -- "$@" --protected-mode no ;; esac
+  for module in /usr/local/lib/redis/modules/*.so; do
+    if [ -e "$module" ]; then set -- "$@" --loadmodule "$module"; fi
+  done
 fi
 exec "$@"
