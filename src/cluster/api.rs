@@ -191,7 +191,13 @@ impl<K: Resource + DeserializeOwned> Api<'_, K> {
         options["kind"] = json!("DeleteOptions");
         options["preconditions"]["uid"] = json!(uid);
         options["dryRun"] = self.mode.dry_run();
-        let path = format!("{}/{name}", self.path);
+        let mut path = format!("{}/{name}", self.path);
+        if self.mode == RequestMode::DryRun {
+            // The API server reads the query only if there is no body. A proxy may drop the body of
+            // a DELETE, which has no defined meaning:
+            // https://www.rfc-editor.org/rfc/rfc9110#name-delete
+            path.push_str("?dryRun=All");
+        }
         match self
             .cluster
             .write(

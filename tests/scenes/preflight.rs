@@ -32,6 +32,30 @@ pub(crate) fn dry_run(scene: &Scene, command: &[&str]) -> Output {
     output
 }
 
+#[test]
+fn a_dry_run_of_a_deletion_does_not_depend_on_the_body_of_the_request() {
+    let scene = Scene::new("q", "busybox:1.37", 3);
+    let command = [
+        "scale-down",
+        "q",
+        "--by=1",
+        "--delete-pvcs",
+        "--allow=data-loss",
+    ];
+    dry_run(&scene, &command).expect_exit(0);
+
+    let requests = scene.requests();
+    let deletions: Vec<_> = requests
+        .iter()
+        .filter(|request| request.method == "DELETE")
+        .collect();
+    assert!(!deletions.is_empty());
+    for deletion in deletions {
+        assert_eq!(deletion.parameter("dryRun"), Some("All"), "{deletion:?}");
+        assert_eq!(deletion.body["dryRun"], json!(["All"]), "{deletion:?}");
+    }
+}
+
 /// Proves that a command and its dry run are refused with all these texts, before any change.
 #[track_caller]
 pub(crate) fn assert_refused(scene: &Scene, command: &[&str], texts: &[&str]) {
