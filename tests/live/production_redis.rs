@@ -136,7 +136,7 @@ fn every_job_works_without_the_command_config() {
     namespace.job("cleanup redis");
     oracle.assert_announced(Job::Planned, "a restart and a migration");
 
-    // The plugin chooses the method: without CONFIG REWRITE, a role may not last.
+    // The plugin chooses the method: without CONFIG, a role may not last.
     namespace.use_method("redis", Method::Service);
     namespace.job("promote redis --to 1");
     oracle.assert_announced(Job::Planned, "a switchover");

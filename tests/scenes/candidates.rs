@@ -212,9 +212,9 @@ fn a_switchover_that_has_promoted_but_not_redirected_is_resumed_and_not_undone()
     let scene = on_three_nodes(include_str!("../cluster/workloads/redis.yaml"));
     let mut is_promoted = false;
     scene.exec(move |_, call| {
-        if call.argv[2].contains("FAILOVER TO") {
+        if call.argv[2].contains("FAILOVER TO") || call.argv[2].contains("has not taken over") {
             is_promoted = true;
-            return refuses("CONFIG REWRITE: no space left on device");
+            return refuses("cannot write /data/redis.conf");
         }
         let healthy = recorded(&format!("redis/7.0.15/healthy-{}.txt", call.pod))
             .replace("10.102.131.9", "10.0.0.2");

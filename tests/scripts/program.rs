@@ -463,18 +463,7 @@ impl StatefulSet {
     /// Plans the removal of the last member, and runs its steps.
     #[track_caller]
     pub(crate) fn remove_last(&mut self) {
-        let container = |model: &PodModel| Some(model.containers[0].name.clone());
-        let (removed, remaining) = self.models.split_last().unwrap();
-        let request = RemovalRequest {
-            throttle: None,
-            workload: &self.workload,
-            name: removed.name(),
-            container: container(removed),
-            remaining: remaining
-                .iter()
-                .map(|model| (model, container(model)))
-                .collect(),
-        };
+        let request = self.request_for_last();
         let Removal {
             objections,
             before,
@@ -490,6 +479,27 @@ impl StatefulSet {
         self.run_steps(&before);
         self.delete_last_pod();
         self.run_steps(&after);
+    }
+
+    /// Plans the steps before the last member is stopped for a restart.
+    pub(crate) fn steps_before_stop_of_last(&self) -> Vec<Step> {
+        let plan = self.engine.restart.maintenance;
+        self.with_answers(|answers| plan(answers, &self.request_for_last()).before)
+    }
+
+    fn request_for_last(&self) -> RemovalRequest<'_> {
+        let container = |model: &PodModel| Some(model.containers[0].name.clone());
+        let (last, remaining) = self.models.split_last().unwrap();
+        RemovalRequest {
+            throttle: None,
+            workload: &self.workload,
+            name: last.name(),
+            container: container(last),
+            remaining: remaining
+                .iter()
+                .map(|model| (model, container(model)))
+                .collect(),
+        }
     }
 
     /// Waits until a replica has lost the connection to its primary.
@@ -509,8 +519,19 @@ impl StatefulSet {
     /// Runs the command of a rejoin in a helper pod on the volume of the failed member, then starts
     /// the member again. Returns the output of the command.
     pub(crate) fn rejoin(&mut self, ordinal: usize, rejoin: &HelperTask) -> Result<String, String> {
+        let outcome = self.run_helper(ordinal, rejoin);
+        self.restart(ordinal);
+        outcome
+    }
+
+    /// Kills a member, and runs a command in a helper pod on its volume.
+    pub(crate) fn run_helper(
+        &mut self,
+        ordinal: usize,
+        task: &HelperTask,
+    ) -> Result<String, String> {
         self.pods[ordinal].kill();
-        let input = rejoin.input.as_ref().expect("an input");
+        let input = task.input.as_ref().expect("an input");
         let input = run_with_retries(self.pod(&input.pod), &argv(&input.operation), "")?;
         let sleep = ["sleep", "infinity"].map(str::to_owned);
         let helper = self
@@ -518,17 +539,14 @@ impl StatefulSet {
             .pod(&self.node, ("helper", "10.0.0.9"), ordinal, &sleep);
         let write = format!("umask 077; cat >{HELPER_INPUT}");
         stdout_of(helper.run(&["sh", "-c", &write].map(str::to_owned), &input))?;
-        let outcome = result(
-            &argv(&rejoin.operation),
+        result(
+            &argv(&task.operation),
             // A clone of MySQL starts three servers.
             helper
-                .spawn(&argv(&rejoin.operation), 4 * COMMAND_TIMEOUT_SECONDS)
+                .spawn(&argv(&task.operation), 4 * COMMAND_TIMEOUT_SECONDS)
                 .finish(""),
         )
-        .map_err(|outcome| format!("{outcome:?}"));
-        drop(helper);
-        self.restart(ordinal);
-        outcome
+        .map_err(|outcome| format!("{outcome:?}"))
     }
 }
 

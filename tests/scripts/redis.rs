@@ -7,6 +7,7 @@ use kubectl_stateful::engine::{
 use kubectl_stateful::model::{Outcome, RecipientKind, RecipientTable, Snapshot};
 use kubectl_stateful::plan::{Effect, Undo};
 
+use super::node::{COMMAND_TIMEOUT_SECONDS, Pod};
 use super::program::{argv, result, stdout_of};
 use super::set::{Fixture, StatefulSet, eventually};
 
@@ -91,8 +92,14 @@ pub(crate) fn start_with_data(fixture: &'static Fixture) -> StatefulSet {
 #[test]
 fn switchover_loses_no_data_and_survives_restarts() {
     let set = start_with_data(&REDIS);
+    let without_role = || {
+        let read = |pod: &Pod| pod.sh("grep -v ^replicaof /data/redis.conf");
+        set.pods.iter().map(read).collect::<Vec<_>>()
+    };
+    let before = without_role();
     set.run_switchover(0, 1, SwitchoverPath::Auto);
     assert_eq!(redis_cli(&set, 1, "DBSIZE"), "3");
+    assert_eq!(without_role(), before);
     for pod in &set.pods {
         // A server still responds while it shuts down.
         pod.sh(
@@ -118,23 +125,33 @@ fn switchover_ignores_client_warnings() {
     set.run_switchover(0, 1, SwitchoverPath::Auto);
 }
 
+/// Returns the commands of the candidate and of the master that switch their roles.
+fn commands_of_switch(promotion: &Promotion<SwitchoverDetails>) -> [Vec<String>; 2] {
+    let Effect::Coordinate {
+        waiter, trigger, ..
+    } = &promotion.promote[0].effect
+    else {
+        panic!("{:?}", promotion.promote)
+    };
+    [argv(&waiter.operation), argv(&trigger.operation)]
+}
+
 #[test]
 fn timeout_of_an_unresponsive_replica_leaves_the_master_in_place() {
     let set = start_with_data(&REDIS);
     let promotion = set.plan_switchover(0, 1, SwitchoverPath::Auto);
     set.run_steps(&promotion.before);
+    let [waiter, mut trigger] = commands_of_switch(&promotion);
+    let mut waiting = set.pods[1].spawn(&waiter, COMMAND_TIMEOUT_SECONDS);
+    assert!(waiting.wait_until_ready());
     keep_connected(&set);
     set.pods[1].sh("kill -STOP $(cat /server)");
     // A replica that has acknowledged everything would be asked to take over at once, without a
     // timeout.
     assert_eq!(redis_cli(&set, 0, "SET d 3"), "OK");
-    let Effect::Command { operation, .. } = &promotion.promote[0].effect else {
-        panic!("{:?}", promotion.promote)
-    };
     // The last argument but one is the timeout in milliseconds.
-    let mut argv = argv(operation);
-    "1000".clone_into(argv.iter_mut().nth_back(1).unwrap());
-    let outcome = result(&argv, set.pods[0].run(&argv, ""));
+    "1000".clone_into(trigger.iter_mut().nth_back(1).unwrap());
+    let outcome = result(&trigger, set.pods[0].run(&trigger, "act\n"));
     assert!(
         matches!(
             &outcome,
@@ -144,6 +161,12 @@ fn timeout_of_an_unresponsive_replica_leaves_the_master_in_place() {
     );
     assert_eq!(redis_cli(&set, 0, "SET d 4"), "OK");
     set.pods[1].sh("kill -CONT $(cat /server)");
+    assert_eq!(
+        result(&waiter, waiting.finish("")),
+        Err(Outcome::Failed(
+            "the candidate has not taken over".to_owned()
+        ))
+    );
     let Undo::PointOfNoReturn { by, .. } = &promotion.promote[0].undo else {
         panic!("{:?}", promotion.promote)
     };
@@ -348,6 +371,42 @@ fn sentinels_promote_the_candidate_and_forget_a_removed_replica() {
 }
 
 #[test]
+fn members_start_again_with_their_settings_after_sentinels_have_rewritten_their_files() {
+    let mut set = start_with_data(&WITH_SENTINEL);
+    set.run_switchover(0, 1, SwitchoverPath::Auto);
+    let candidate = set.pods[1].sh("cat /data/redis.conf");
+    assert!(candidate.contains("CONFIG REWRITE"), "{candidate}");
+    assert!(candidate.contains("replica-priority 100"), "{candidate}");
+
+    for ordinal in 0..3 {
+        // The restart of the master must not cause a failover.
+        let command = "-p 26379 SENTINEL SET mymaster down-after-milliseconds 60000";
+        assert_eq!(redis_cli(&set, ordinal, command), "OK");
+    }
+    for ordinal in 0..3 {
+        set.restart(ordinal);
+    }
+    set.wait_until_all_replicate_from(1);
+}
+
+#[test]
+fn a_fence_that_a_sentinel_has_saved_ends_in_the_file_too() {
+    let set = start_with_data(&WITH_SENTINEL);
+    assert_eq!(
+        redis_cli(&set, 0, "CONFIG SET min-replicas-max-lag 0"),
+        "OK"
+    );
+    let promotion = set.plan_switchover(0, 1, SwitchoverPath::Auto);
+    set.run_steps(&promotion.fence);
+    assert_eq!(redis_cli(&set, 0, "CONFIG REWRITE"), "OK");
+    set.undo(promotion.fence.iter());
+    assert_eq!(
+        set.pods[0].sh("grep ^min-replicas /data/redis.conf"),
+        "min-replicas-max-lag 0\nmin-replicas-to-write 0"
+    );
+}
+
+#[test]
 fn sentinels_list_the_old_master_once_although_it_announces_another_host() {
     let set = start_with_data(&WITH_SENTINEL);
     assert_eq!(
@@ -462,15 +521,15 @@ fn roles_are_saved_if_the_candidate_takes_over_after_the_command_has_ended() {
     );
     assert_eq!(redis_cli(&set, 1, "CONFIG SET repl-timeout 200"), "OK");
     std::thread::sleep(std::time::Duration::from_secs(2));
+    let [waiter, trigger] = commands_of_switch(&promotion);
+    let mut waiting = set.pods[1].spawn(&waiter, COMMAND_TIMEOUT_SECONDS);
+    assert!(waiting.wait_until_ready());
     set.pods[1].sh("kill -STOP $(cat /server)");
-    let Effect::Command { operation, .. } = &promotion.promote[0].effect else {
-        panic!("{:?}", promotion.promote)
-    };
-    let argv: Vec<String> = argv(operation)
+    let argv: Vec<String> = trigger
         .iter()
         .map(|word| word.replace("wait_for_end 50", "wait_for_end 2"))
         .collect();
-    let outcome = result(&argv, set.pods[0].run(&argv, ""));
+    let outcome = result(&argv, set.pods[0].run(&argv, "act\n"));
     assert_eq!(
         outcome,
         Err(Outcome::Unknown(
@@ -482,6 +541,7 @@ fn roles_are_saved_if_the_candidate_takes_over_after_the_command_has_ended() {
     set.pods[0].sh(
         "timeout 20 sh -c 'until grep \"^replicaof redis-1\" /data/redis.conf; do sleep 0.1; done'",
     );
+    result(&waiter, waiting.finish("")).unwrap();
     set.restart(1);
     set.wait_for_role(1, kubectl_stateful::model::Role::Primary);
 }

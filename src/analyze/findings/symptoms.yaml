@@ -614,6 +614,12 @@
     - no tool repairs an RDB file; examine it with `redis-check-rdb`, or replace it with a backup => SHELL
     - only if the data is a cache, start {only} EMPTY => SALVAGE redis-rdb
 - engines: [redis]
+  texts: [can't load module from]
+  cause: cannot load a module
+  why: CONFIG REWRITE copies the modules of the arguments to the configuration file, and no module can be loaded twice
+  options:
+    - remove the `loadmodule` lines of such modules from the configuration file => SHELL
+- engines: [redis]
   texts: [corrupted cluster config file]
   cause: has damaged data files
   critical: true

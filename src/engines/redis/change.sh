@@ -38,58 +38,33 @@ find_config() {
   file=$own_file
   [ -n "$file" ]
 }
-# Keeps the lines of $file that the function $keeps_line accepts, and appends the line $new_line, if
+# The same, unless the file is read-only. A ConfigMap cannot be written, and starts every pod alike.
+find_writable_config() { find_config && [ -w "${file%/*}" ] && [ -w "$file" ]; }
+# Keeps the lines of $file that the function $keeps_line accepts, and appends the lines $new_line, if
 # any. The copy keeps owner and mode.
+# CONFIG REWRITE would be shorter, but it also writes the arguments into the file: old passwords
+# would win over new ones, and a server does not start with a module in both places.
+# https://github.com/redis/redis/issues/14178
 edit_config() {
   keeps_line=$1 new_line=${2-}
-  is_appended=
   {
     cp -p "$file" "$file.new" && {
       while read -r line || [ -n "$line" ]; do
         if "$keeps_line" "$line"; then printf '%s\n' "$line" || failed; fi
       done
       if [ -n "$new_line" ]; then printf '%s\n' "$new_line"; fi
-    } <"$file" >"$file.new" && sync "$file.new" && mv "$file.new" "$file"
+    } <"$file" >"$file.new" && {
+      # Outside the volume, a later time would be reported as an edit that a new pod loses.
+      is_on_volume "$file" || touch -r "$file" "$file.new"
+    } && sync "$file.new" && mv "$file.new" "$file"
   } || failed "cannot write $file"
-}
-# CONFIG REWRITE appends the passwords from the arguments, and those in the file would win over new ones. This line marks what it appends.
-config_end='# kubectl-stateful: CONFIG REWRITE follows'
-# It also writes all users over the lines of the declared ones, in another order. These comments keep the declarations.
-kept_user='# kubectl-stateful keeps: '
-is_no_mark() {
-  case $1 in
-    "$config_end" | "$kept_user"*) return 1 ;;
-    'user '*) printf '%s\n' "$kept_user$1" || failed ;;
-  esac
-}
-is_no_appended_credential() {
-  case $1 in
-    "$config_end") is_appended=yes ;;
-    "$kept_user"*) printf '%s\n' "${1#"$kept_user"}" || failed ;;
-    'user '*) ;;
-    'requirepass '* | 'masterauth '* | 'masteruser '* | 'primaryauth '* | 'primaryuser '*) [ -n "$is_appended" ] || return 0 ;;
-    *) return 0 ;;
-  esac
-  return 1
-}
-mark_config() { edit_config is_no_mark "$config_end"; }
-remove_appended_credentials() {
-  case $(cat "$file") in *"$config_end"*) edit_config is_no_appended_credential ;; esac
 }
 names_no_master() {
   case ${1%%[[:space:]]*} in [Rr][Ee][Pp][Ll][Ii][Cc][Aa][Oo][Ff] | [Ss][Ll][Aa][Vv][Ee][Oo][Ff]) return 1 ;; esac
 }
-# Saves the configuration of a server, including its role, for the next start. A server without a configuration file cannot save it.
-# The arguments are those for another host. Without CONFIG, only a later step on that host saves its role.
-send_rewrite() {
-  [ -n "$config" ] || return 0
-  reply=$(cli "$@" "$config" REWRITE)
-  case $reply in
-    OK | *'without a config file'* | *'Read-only file system'* | *'unknown command'*) ;;
-    *) failed "CONFIG REWRITE: $reply" ;;
-  esac
-}
-write_role() {
+# Saves the role of this server for its next start, if it has a writable configuration file.
+save_role() {
+  find_writable_config || return 0
   role_info=$(replication_info)
   case $role_info in
     *role:master*) edit_config names_no_master ;;
@@ -97,17 +72,15 @@ write_role() {
     *) again "its role is unknown" ;;
   esac
 }
-# Saves the configuration of this server without its credentials, or at least its role.
-rewrite_config() {
-  # A ConfigMap cannot be written, and starts every pod alike.
-  { find_config && [ -w "${file%/*}" ] && [ -w "$file" ]; } || return 0
-  if [ -z "$config" ]; then
-    write_role
-    return
-  fi
-  mark_config
-  send_rewrite
-  remove_appended_credentials
+# A sentinel runs CONFIG REWRITE with each change of a role. If that has saved the temporary value $2
+# of the setting $1, replaces it by the present one.
+replace_temporary_value() {
+  temporary_line="$1 $2"
+  find_writable_config || return 0
+  case $newline$(cat "$file")$newline in *"$newline$temporary_line$newline"*) ;; *) return 0 ;; esac
+  present_value=$(setting "$1") || again "$1 is unknown"
+  edit_config is_not_temporary "$1 $present_value"
 }
+is_not_temporary() { [ "$1" != "$temporary_line" ]; }
 # Prints the replication section of INFO.
 replication_info() { cli "$@" INFO replication | tr -d '\r'; }

@@ -13,6 +13,7 @@ mod consumers;
 mod findings;
 mod former_pods;
 mod info;
+mod modules;
 mod nodes;
 mod objections;
 mod operations;

@@ -8,6 +8,7 @@ use crate::plan::HELPER_INPUT;
 
 const CHANGE: &str = concat!(include_str!("settings.sh"), include_str!("change.sh"));
 const DATA_FILES: &str = include_str!("data-files.sh");
+const MODULES: &str = include_str!("modules.sh");
 const ENTRIES: &str = concat!(
     include_str!("configuration/tables.sh"),
     include_str!("configuration/values.sh")
@@ -36,12 +37,11 @@ operations! {
     SAVE_CONFIGURATION = "redis.save-configuration" (Word) [Word]
         => |args| with_entries(include_str!("configuration/save.sh"), args);
     RESTORE_CONFIGURATION = "redis.restore-configuration" () => restore;
-    MARK_CONFIG = "redis.mark-config" ()
-        => |args| server(include_str!("promotion/mark-config.sh"), args);
-    CLEAN_CONFIG = "redis.clean-config" ()
-        => |args| server(include_str!("promotion/clean-config.sh"), args);
-    REWRITE_CONFIG = "redis.rewrite-config" ()
-        => |args| server(include_str!("promotion/rewrite-config.sh"), args);
+    SAVE_ROLE = "redis.save-role" () => |args| server(include_str!("promotion/save-role.sh"), args);
+    REMOVE_REPEATED_MODULES = "redis.remove-repeated-modules" ()
+        => |args| server(&[MODULES, include_str!("remove-repeated-modules.sh")].concat(), args);
+    AWAIT_TAKEOVER = "redis.await-takeover" (Host, Number)
+        => |args| server(include_str!("promotion/await-takeover.sh"), args);
     SWITCHOVER = "redis.switchover" (Host, Number, Number, Host)
         => |args| server(include_str!("promotion/switchover.sh"), args);
     CANCEL_SWITCHOVER = "redis.cancel-switchover" ()
@@ -69,7 +69,8 @@ operations! {
             &[&[HELPER_INPUT], args].concat(),
         )
     };
-    SHOW_CONFIG = "redis.show-config" () => |args| server(include_str!("show-config.sh"), args);
+    SHOW_CONFIG = "redis.show-config" ()
+        => |args| server(&[MODULES, include_str!("show-config.sh")].concat(), args);
     SEED_CONFIG = "redis.seed-config" (Path, Host, Number, Word)
         => |args| change_argv(include_str!("seed-config.sh"), &[&[HELPER_INPUT], args].concat());
     CLUSTER_FAILOVER = "redis.cluster-failover" ()

@@ -7,9 +7,9 @@
 //! loaded, and deletes the spare file.
 //! <https://redis.io/docs/latest/operate/oss_and_stack/management/persistence/>
 
-use super::operations;
 use super::server::{NextStart, Server};
 use super::topology::{ProbedPod, ProbedPods, read_pods};
+use super::{modules, operations};
 use crate::engine::{Maintenance, MemberServer, ProbeAnswers, RemovalRequest};
 use crate::model::{Known, Pod, Workload};
 use crate::plan::{AppliedWhen, Effect, Step, Timeout, Undo};
@@ -214,11 +214,22 @@ impl MasterRestart {
     }
 }
 
-/// Makes a master write each file that its next start may load.
+/// Makes a master write each file that its next start may load, and lets any member start again.
 pub(super) fn before_stop(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Maintenance {
-    MasterRestart::of(answers, request)
+    let mut maintenance = MasterRestart::of(answers, request)
         .unwrap_or_default()
-        .maintenance
+        .maintenance;
+
+    let probed_pods = read_pods(answers.pods, answers.outputs);
+    if let Some(probed) = probed_pods.named(request.name.as_str())
+        && let Some(server) = probed.server()
+        && let Some(member) = request.own_server(probed.pod)
+    {
+        maintenance
+            .before
+            .extend(modules::before_stop(&member, server));
+    }
+    maintenance
 }
 
 pub(super) fn after_start(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Vec<Step> {

@@ -42,6 +42,11 @@ if [ -z "$config" ]; then
     *) print_setting min-replicas 0 ;;
   esac
 fi
+if has_repeated_modules; then
+  printf '== bundled-modules\nrepeated\n'
+elif has_modules_from_entrypoint; then
+  printf '== bundled-modules\narguments\n'
+fi
 echo '== next-start'
 next_start
 clients=$(cli CLIENT LIST) || exit

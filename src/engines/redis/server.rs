@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::info::{Info, parts};
+use super::modules::BundledModules;
 use super::nodes::Nodes;
 use super::probe;
 use crate::engine::answer::{self, quoted};
@@ -70,6 +71,7 @@ pub(super) struct Server {
     pub(super) snapshot: Known<String>,
     pub(super) older_directory: Option<OlderDirectory>,
     pub(super) next_start: NextStart,
+    pub(super) bundled_modules: BundledModules,
     /// Whether the scripts can use the command `CONFIG`, perhaps under another name.
     pub(super) has_config: bool,
     /// Whether `fence.sh` has paused its writes, because it has no `CONFIG`.
@@ -253,6 +255,7 @@ impl Server {
             lasting_keys: in_keyspace(parts, "keys=")
                 .saturating_sub(in_keyspace(parts, "expires=")),
             next_start: NextStart::of(parts),
+            bundled_modules: BundledModules::of(parts),
             has_config: !parts.contains_key("without-config"),
             is_paused: parts.contains_key("paused"),
             snapshot: snapshot_path(parts),

@@ -74,6 +74,17 @@ is_edited() {
   written=$(date -r "$newest" +%s 2>/dev/null) || return 1
   [ "$written" -gt $((${server_seconds:-$(date +%s)} - uptime_seconds)) ]
 }
+# Whether the file $1 is writable, and on a PVC like the data.
+is_on_volume() {
+  [ -w "$1" ] && [ -w "${1%/*}" ] || return 1
+  file_mount='' file_device='' file_root='' data_mount='' data_device=''
+  while read -r _ _ device root mount _; do
+    case $1/ in "$mount"/*) [ ${#mount} -lt ${#file_mount} ] || file_mount=$mount file_device=$device file_root=$root ;; esac
+    case $directory/ in "$mount"/*) [ ${#mount} -lt ${#data_mount} ] || data_mount=$mount data_device=$device ;; esac
+  done </proc/self/mountinfo
+  case $file_root in '' | *kubernetes.io~empty-dir*) return 1 ;; esac
+  [ "$file_device" = "$data_device" ]
+}
 # Sets $directive_files to the files of $directives.
 find_directive_files() {
   directive_files=' '

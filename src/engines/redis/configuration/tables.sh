@@ -31,23 +31,20 @@ print_user() {
   case $1 in *' sanitize-payload'*) set -- "${1%% sanitize-payload*}${1#* sanitize-payload}" ;; esac
   case $1 in 'user '*) printf '%s\n' "user:${1#* }" ;; esac
 }
-# Whether the file $1 is writable, and on a PVC like the data.
-is_on_volume() {
-  [ -w "$1" ] && [ -w "${1%/*}" ] || return 1
-  file_mount='' file_device='' file_root='' data_mount='' data_device=''
-  while read -r _ _ device root mount _; do
-    case $1/ in "$mount"/*) [ ${#mount} -lt ${#file_mount} ] || file_mount=$mount file_device=$device file_root=$root ;; esac
-    case $directory/ in "$mount"/*) [ ${#mount} -lt ${#data_mount} ] || data_mount=$mount data_device=$device ;; esac
-  done </proc/self/mountinfo
-  case $file_root in '' | *kubernetes.io~empty-dir*) return 1 ;; esac
-  [ "$file_device" = "$data_device" ]
-}
 # Whether the file $1 was written after the init containers, and before this container got its /dev.
 is_from_earlier_container() {
   [ -n "${initialized_seconds-}" ] || return 1
   written=$(date -r "$1" +%s) || return 1
   # shellcheck disable=SC3013 # dash, bash and BusyBox have it
   [ "$written" -gt "$initialized_seconds" ] && [ /dev -nt "$1" ]
+}
+# Replaces $name by the name under which the tables have that setting.
+resolve_alias() {
+  case $name in
+    *slave*) name=${name%%slave*}replica${name#*slave} ;;
+    *ziplist*) [ "$major_version" -lt 7 ] || name=${name%%ziplist*}listpack${name#*ziplist} ;;
+    lua-time-limit) [ "$major_version" -lt 7 ] || name=busy-reply-threshold ;;
+  esac
 }
 # Adds the directive $1 to the tables $declared and $on_volume, and its file to $edited_files if a new pod would lack an edit.
 declare_directive() {
@@ -75,9 +72,7 @@ declare_directive() {
     save)
       case $value in '""' | "''") points= ;; *) points=${points:+$points }$(unquoted "$value") ;; esac
       value=$points ;;
-    *slave*) name=${name%%slave*}replica${name#*slave} ;;
-    *ziplist*) [ "$major_version" -lt 7 ] || name=${name%%ziplist*}listpack${name#*ziplist} ;;
-    lua-time-limit) [ "$major_version" -lt 7 ] || name=busy-reply-threshold ;;
+    *) resolve_alias ;;
   esac
   case $name:$value in
     user:*) declaration=user:$value ;;

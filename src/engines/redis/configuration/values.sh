@@ -62,9 +62,34 @@ store_user() {
     *) edit_config is_other_user "user $1 $2" ;;
   esac
 }
+is_other_setting() {
+  name=${1%%[[:space:]]*}
+  resolve_alias
+  [ "$name" != "$stored_setting" ]
+}
+# Prints the directives for the setting $1 with the quoted value $2. Before Redis 7.0, a list must
+# have no quotes, and each of its entries a line.
+print_directive_lines() (
+  set -f
+  # shellcheck disable=SC2046 # several words
+  case $1 in
+    save) echo 'save ""' && { [ "$2" = '""' ] || printf 'save %s %s\n' $(unquoted "$2"); } ;;
+    client-output-buffer-limit) printf 'client-output-buffer-limit %s %s %s %s\n' $(unquoted "$2") ;;
+    oom-score-adj-values) printf '%s\n' "$1 $(unquoted "$2")" ;;
+    *) printf '%s\n' "$1 $2" ;;
+  esac
+)
+# Writes the setting $1 with the value $2 to the configuration file, if that is on the volume.
+store_setting() {
+  stored_setting=$1 file=$own_file
+  is_on_volume "$file" || return 0
+  case $2 in
+    absent) edit_config is_other_setting ;;
+    *) edit_config is_other_setting "$(print_directive_lines "$1" "$2")" ;;
+  esac
+}
 # Sets the entries in the arguments as in $records. Values from a volume go to this volume too.
 apply_records() {
-  needs_rewrite=
   for wanted in "$@"; do
     look_up "$records" "$wanted"
     [ "$found" != absent ] || failed "no value was received for $wanted"
@@ -74,8 +99,8 @@ apply_records() {
       memory:*) ;;
       volume:user:*) store_user "${wanted#*:}" "$new_value" ;;
       *:user:*) store_user "${wanted#*:}" absent ;;
-      *) needs_rewrite=yes ;;
+      volume:*) store_setting "${wanted#*:}" "$new_value" ;;
+      *) store_setting "${wanted#*:}" absent ;;
     esac
   done
-  if [ -n "$needs_rewrite" ] && is_on_volume "$own_file"; then rewrite_config; fi
 }

@@ -7,5 +7,5 @@ case $(replication_info) in
   *) again "its role is unknown" ;;
 esac
 expect_ok REPLICAOF "$master_host" "$master_port"
-rewrite_config
+save_role
 ok

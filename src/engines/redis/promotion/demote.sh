@@ -9,6 +9,4 @@ case $info in
   *) exit_on_error 1 "${info:-$failed_host does not respond yet}" ;;
 esac
 expect_ok -h "$failed_host" -p "$failed_port" REPLICAOF "$master_host" "$master_port"
-# Its configuration file is not on a PVC, so the passwords in it end with the pod.
-send_rewrite -h "$failed_host" -p "$failed_port"
 ok

@@ -17,8 +17,8 @@
 
 use super::check::{has_data, is_master, is_most_advanced, pod_replicates_from};
 use super::failover_command::{
-    COMMAND_TIMEOUT, REPLICATION_TIMEOUT, replicate_from, save_role, test_config_rewrite,
-    test_connection,
+    COMMAND_TIMEOUT, REPLICATION_TIMEOUT, replicate_from, save_role, test_connection,
+    test_save_role,
 };
 use super::{Failover, eligibility};
 use crate::engine::promotion::step;
@@ -208,15 +208,10 @@ impl Failover<'_> {
 
         Promotion {
             notes: self.notes(matches!(rejoin, Rejoin::PrepareVolumes(_))),
-            before: connection_tests
-                .chain([test_config_rewrite(
-                    to,
-                    operations::REWRITE_CONFIG.with(&[]),
-                )])
-                .collect(),
+            before: connection_tests.chain([test_save_role(to)]).collect(),
             promote: vec![promote],
             // An interrupted promotion counts as done even if it has not saved the role.
-            after: std::iter::once(save_role(to, operations::REWRITE_CONFIG.with(&[])))
+            after: std::iter::once(save_role(to))
                 .chain(
                     members
                         .iter()

@@ -8,7 +8,8 @@ use crate::engine::promotion::step;
 use crate::engine::replication::check_dns_name;
 use crate::engine::{MemberServer, Promotion, SwitchoverDetails};
 use crate::engines::redis::operations;
-use crate::plan::{AppliedWhen, Operation, Reversal, Step, Summary, Timeout, Undo};
+use crate::engines::redis::server::Upstream;
+use crate::plan::{AppliedWhen, Effect, Reversal, Step, Summary, Timeout, Undo};
 
 /// Timeout of a command.
 pub(super) const COMMAND_TIMEOUT: Timeout = Timeout::seconds(60);
@@ -29,7 +30,8 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion<SwitchoverDeta
     let mut objections = eligibility::objections(switchover);
     let listed = eligibility::listed_candidate(switchover);
     let host = switchover.request.candidate.host.clone();
-    let Some((listed, host)) = listed.zip(host) else {
+    let upstream = switchover.candidate.upstream.as_ref();
+    let (Some(listed), Some(host), Some(upstream)) = (listed, host, upstream) else {
         if objections.is_empty() {
             objections.extend(check_dns_name(&switchover.request.candidate));
         }
@@ -42,13 +44,13 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion<SwitchoverDeta
     let from = switchover.from;
     let to = &switchover.request.candidate;
     let port = listed.port.clone();
-    let mut promote = switch_master(from, to, &listed.host, &port);
+    let mut promote = switch_master(from, to, upstream, &listed.host, &port);
     promote.requires.push(replicates_from(to, from));
     promote.ensures.push(has_data(to, switchover.candidate));
     let siblings = switchover.siblings.iter().map(|(member, _)| *member);
     let mut before = vec![test_connection(from, to, &host, &port)];
     before.extend(test_logins(switchover, siblings, to));
-    before.push(test_config_rewrite(to, operations::MARK_CONFIG.with(&[])));
+    before.push(test_save_role(to));
     Promotion {
         objections: eligibility::check_role_saved(
             switchover.request.workload,
@@ -96,37 +98,45 @@ pub(super) fn test_connection(
     )
 }
 
-/// Makes a member save its configuration, including its role.
-pub(super) fn test_config_rewrite(member: &MemberServer, operation: Operation) -> Step {
-    let description = format!("check that {} can save its configuration", name(member));
-    let effect = member.command(description, operation);
+/// Makes a member save its present role, to learn whether it could save another one.
+pub(super) fn test_save_role(member: &MemberServer) -> Step {
+    let description = format!("check that {} can save its role", name(member));
+    let effect = member.command(description, operations::SAVE_ROLE.with(&[]));
     step(
         effect,
         AppliedWhen::Idempotent,
         Vec::new(),
         Undo::NotNeeded {
-            why: "it only saves the current configuration".to_owned(),
+            why: "it only saves the current role".to_owned(),
         },
         COMMAND_TIMEOUT,
     )
 }
 
-/// Makes the master switch roles with the candidate.
-fn switch_master(from: &MemberServer, to: &MemberServer, host: &str, port: &str) -> Step {
+/// Makes the master switch roles with the candidate at `host` and `port`. Each saves its own role,
+/// because no command changes only one line of the file of another server.
+fn switch_master(
+    from: &MemberServer,
+    to: &MemberServer,
+    upstream: &Upstream,
+    host: &str,
+    port: &str,
+) -> Step {
     let description = format!(
         "switch the master from {} to {} (FAILOVER)",
         name(from),
         name(to)
     );
-    let effect = from.command(
-        description,
-        operations::SWITCHOVER.with(&[
+    let effect = Effect::Coordinate {
+        waiter: to.process(operations::AWAIT_TAKEOVER.with(&[&upstream.host, &upstream.port])),
+        trigger: from.process(operations::SWITCHOVER.with(&[
             host,
             port,
             FAILOVER_TIMEOUT_MS,
             to.host.as_deref().unwrap_or(host),
-        ]),
-    );
+        ])),
+        description,
+    };
     let reversal = Reversal {
         effect: from.poll(
             format!("keep {} as the master", name(from)),
@@ -156,26 +166,22 @@ fn after(switchover: &Switchover<'_>, host: &str, port: &str) -> Vec<Step> {
     let disconnect = switchover
         .from
         .disconnect_clients(operations::DISCONNECT_CLIENTS.with(&[]));
-    [
-        save_role(to, operations::CLEAN_CONFIG.with(&[])),
-        disconnect,
-    ]
-    .into_iter()
-    .chain(others.map(|member| replicate_from(member, to, host, port)))
-    .collect()
+    [save_role(to), disconnect]
+        .into_iter()
+        .chain(others.map(|member| replicate_from(member, to, host, port)))
+        .collect()
 }
 
 /// Saves the role of the master. The promoting script does that too, unless it is killed.
-pub(super) fn save_role(master: &MemberServer, operation: Operation) -> Step {
+pub(super) fn save_role(master: &MemberServer) -> Step {
     let description = format!("save the new role of {}", name(master));
-    let effect = master.command(description, operation.clone());
     Step {
-        effect,
-        ..test_config_rewrite(master, operation)
+        effect: master.command(description, operations::SAVE_ROLE.with(&[])),
+        ..test_save_role(master)
     }
 }
 
-/// Makes a member replicate from the new master, and saves its configuration.
+/// Makes a member replicate from the new master, and saves its role.
 pub(super) fn replicate_from(
     member: &MemberServer,
     to: &MemberServer,

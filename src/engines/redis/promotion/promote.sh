@@ -3,5 +3,5 @@ case $(replication_info) in
   *role:master*) ;;
   *) expect_ok REPLICAOF NO ONE ;;
 esac
-rewrite_config
+save_role
 ok

@@ -92,9 +92,7 @@ pub(in crate::engines::redis) fn repair(
     }
 
     if needs_promotion || request.has_leftovers {
-        repair
-            .after
-            .push(save_role(to, operations::REWRITE_CONFIG.with(&[])));
+        repair.after.push(save_role(to));
     }
     for (member, server) in &replicas {
         let upstream = server.upstream.as_ref()?;

@@ -12,8 +12,8 @@ use super::check::{
 use super::sentinel_switchover::{FAILOVER, HIGHEST_PRIORITY, STEP_TIMEOUT, check_priorities};
 use crate::engine::promotion::step;
 use crate::engine::{FailoverDetails, MemberServer, Promotion, Redirect, Rejoin, Unreplicated};
-use crate::engines::redis::operations;
 use crate::engines::redis::topology::ProbedPod;
+use crate::engines::redis::{modules, operations};
 use crate::model::{Objection, Rule};
 use crate::phrase::{Text, text};
 use crate::plan::{AppliedWhen, Effect, Process, Step, Undo};
@@ -74,7 +74,9 @@ pub(super) fn promotion(failover: &Failover<'_>) -> Promotion<FailoverDetails> {
         )],
         before: vec![raise_priority(to, priority, name)],
         promote: vec![trigger_failover(failover, &sentinel)],
-        after: vec![restore_priority(failover, priority, name)],
+        after: std::iter::once(restore_priority(failover, priority, name))
+            .chain(modules::after_rewrite(failover.members()))
+            .collect(),
         details: FailoverDetails {
             unreplicated: Unreplicated::of(failover.data_loss()),
             redirect: Redirect::BeforePromotion,

@@ -18,7 +18,7 @@ use crate::engine::{MemberServer, Promotion, Redirect, SwitchoverDetails};
 use crate::engines::redis::sentinel::MonitoredMaster;
 use crate::engines::redis::server::Server;
 use crate::engines::redis::topology::ProbedPod;
-use crate::engines::redis::{former_pods, operations};
+use crate::engines::redis::{former_pods, modules, operations};
 use crate::model::{Known, Objection, Rule};
 use crate::phrase::text;
 use crate::plan::{AppliedWhen, Effect, Process, Reversal, Step, Summary, Timeout, Undo, When};
@@ -116,10 +116,13 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion<SwitchoverDeta
             redirect: Redirect::AfterPromotion,
             ..SwitchoverDetails::default()
         },
-        after: vec![
+        after: [
             demote(switchover, &min_replicas, &address.host, &address.port),
             restore_priority(switchover, priority),
-        ],
+        ]
+        .into_iter()
+        .chain(modules::after_rewrite(switchover.members()))
+        .collect(),
         ..Promotion::default()
     })
 }

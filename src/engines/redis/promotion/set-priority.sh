@@ -3,5 +3,5 @@
 priority=$1
 
 set_setting replica-priority "$priority"
-rewrite_config
+replace_temporary_value replica-priority 1
 ok

@@ -134,7 +134,7 @@ fn failover_command_switches_the_master_and_all_others_replicate_by_dns_name() {
     assert_eq!(objections(&promotion), []);
     let connection_tests = [
         "check that redis-0 can connect to redis-1 as its replica",
-        "check that redis-1 can save its configuration",
+        "check that redis-1 can save its role",
     ];
     assert_eq!(descriptions(&promotion.before), connection_tests);
     assert_eq!(
@@ -531,7 +531,7 @@ fn a_failed_master_is_configured_to_start_as_a_replica() {
     assert_eq!(planned.summary.data, summary);
     let connection_tests = [
         "check that redis-2 can connect to redis-1 as its replica",
-        "check that redis-1 can save its configuration",
+        "check that redis-1 can save its role",
     ];
     assert_eq!(descriptions(&planned.before), connection_tests);
     assert!(planned.fence.is_empty(), "the planner fences");

@@ -20,6 +20,7 @@ case $(setting min-replicas-to-write) in
   10000) set_setting min-replicas-to-write "$min_replicas" ;;
   '' | *[!0-9]*) again "min-replicas-to-write is unknown" ;;
 esac
-# A sentinel may have saved the fence in the configuration file.
-rewrite_config
+replace_temporary_value min-replicas-max-lag 99999
+replace_temporary_value min-replicas-to-write 10000
+if [ -n "$master_host" ]; then save_role; fi
 ok

@@ -1,3 +1,0 @@
-# Saves the configuration of this server.
-rewrite_config
-ok

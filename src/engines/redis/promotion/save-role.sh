@@ -1,0 +1,3 @@
+# Saves the role of this server.
+save_role
+ok
