@@ -55,7 +55,7 @@ pub struct Args {
     /// majority; the data loss is measured first, if the volumes can be read
     #[arg(long, conflicts_with = "wait_for_restart")]
     failover: bool,
-    /// Maximum data loss with --failover, in bytes of WAL (PostgreSQL), or `any`; a network volume
+    /// Maximum data loss with --failover, in bytes of WAL or binary log, or `any`; a network volume
     /// is read on another node [default: ask; 0 with --yes]
     #[arg(long, value_name = "SIZE|any", requires = "failover", value_parser = parse_accepted_loss)]
     accept_loss: Option<AcceptedLoss>,

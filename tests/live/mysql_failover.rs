@@ -170,14 +170,15 @@ impl Fixture {
         print_screen(&dry);
         let behind = format!("{second} has transactions that {third} does not have");
         self.output(&["--to", "2", "--dry-run"], 4, &[&behind]);
-        self.output(
-            &["--yes"],
-            4,
-            &[
+        let refusal = if self.family.server == "mysqld" {
+            ["of unreplicated data (7 transactions)", "--accept-loss"]
+        } else {
+            [
                 "7 committed transactions, size not measured",
                 "--accept-loss any",
-            ],
-        );
+            ]
+        };
+        self.output(&["--yes"], 4, &refusal);
         proves(
             "seven unreplicated transactions are counted, and the failover is refused unless their \
              loss is accepted",
@@ -193,7 +194,12 @@ impl Fixture {
             &format!("failover {first} -> {second} done")[..],
             &format!("rebuild {first}"),
         ];
-        self.output(&["--yes", "--accept-loss", "any"], 0, &ended);
+        let limit = if self.family.server == "mysqld" {
+            "1MiB"
+        } else {
+            "any"
+        };
+        self.output(&["--yes", "--accept-loss", limit], 0, &ended);
         self.sql(second, "INSERT INTO shop.written VALUES (200)");
         let count = "SELECT COUNT(*), MAX(n) FROM shop.written";
         for pod in [second, third] {

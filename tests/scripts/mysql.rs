@@ -657,6 +657,64 @@ fn unreplicated_transactions_of_mysql_are_counted_and_kept() {
 }
 
 #[test]
+fn the_loss_of_mysql_is_measured_across_files_and_limited_in_a_helper_pod() {
+    let mut set = start_with_data(&MYSQL);
+    fail_primary(&set, 0);
+    set.pods[0].sh("kill -CONT $(cat /server)");
+    let small_transactions = "UPDATE shop.large SET data = REVERSE(data);".repeat(40);
+    let size_of_log = |set: &StatefulSet| -> u64 {
+        let sizes = set.pods[0].sh("cat /var/lib/mysql/binlog.0* | wc -c");
+        sizes.parse().unwrap()
+    };
+    let before = size_of_log(&set);
+    sql(
+        &set,
+        0,
+        &format!(
+            "CREATE TABLE shop.large (data LONGTEXT); INSERT INTO shop.large VALUES ('ab');
+             {small_transactions} FLUSH BINARY LOGS;
+             INSERT INTO shop.large VALUES (REPEAT('x', 100000));
+             SET gtid_next = 'AUTOMATIC:tagged'; INSERT INTO shop.large VALUES ('y')"
+        ),
+    );
+    let written = size_of_log(&set) - before;
+    set.pods[0].sh("kill -STOP $(cat /server)");
+    set.use_busybox();
+
+    let promotion = set.plan_failover(0, 1);
+    let loss = promotion.details.unreplicated.loss.unwrap();
+    assert_eq!(loss.transactions, Known::Value(44));
+    // The rest are the events at the end and at the beginning of a file.
+    let bytes = *loss.bytes.value().unwrap();
+    assert!(
+        (written - 400..written).contains(&bytes),
+        "{bytes} of {written}"
+    );
+
+    let mut limit = promotion.details.unreplicated.limit_loss.unwrap();
+    let refusal = set.run_helper(0, &limit).unwrap_err();
+    assert!(refusal.contains("more than --accept-loss"), "{refusal}");
+    *limit.operation.arguments.last_mut().unwrap() = bytes.to_string();
+    assert_eq!(
+        set.run_helper(0, &limit).unwrap(),
+        format!("lost committed transactions: 44, bytes of binary log: {bytes}")
+    );
+
+    // A position that is not one of this binary log proves nothing.
+    for (index, wrong, expected) in [
+        (0, "0000-0000", "another server"),
+        (1, "binlog.000999", "no longer has"),
+        (2, "5", "no event at offset 5"),
+        (2, "99999999", "ends before"),
+    ] {
+        let mut task = limit.clone();
+        wrong.clone_into(&mut task.operation.arguments[index]);
+        let refusal = set.run_helper(0, &task).unwrap_err();
+        assert!(refusal.contains(expected), "{refusal}");
+    }
+}
+
+#[test]
 fn unreplicated_transactions_of_mariadb_are_counted_and_kept() {
     failover_with_data_loss(&MARIADB);
 }

@@ -160,10 +160,20 @@ operations! {
             args,
         )
     };
-    LIMIT_DATA_LOSS = "mysql.limit-data-loss" (Text, Text)
-        => |args| limit_data_loss(include_str!("promotion/measure-data-loss.sh"), args);
-    LIMIT_DATA_LOSS_MARIADB = "mariadb.limit-data-loss" (Text, Text)
-        => |args| limit_data_loss(include_str!("promotion/measure-data-loss-mariadb.sh"), args);
+    LIMIT_DATA_LOSS = "mysql.limit-data-loss" (Word, Word, Number, Number) => |args| {
+        limit_data_loss(
+            include_str!("promotion/measure-data-loss.sh"),
+            include_str!("promotion/limit-data-loss.sh"),
+            args,
+        )
+    };
+    LIMIT_DATA_LOSS_MARIADB = "mariadb.limit-data-loss" (Text, Text) => |args| {
+        limit_data_loss(
+            include_str!("promotion/measure-data-loss-mariadb.sh"),
+            include_str!("promotion/limit-data-loss-mariadb.sh"),
+            args,
+        )
+    };
     BOOTSTRAP_GALERA = "mysql.bootstrap-galera" ()
         => |args| script(include_str!("recovery/bootstrap-galera.sh"), args);
     BOOTSTRAP_GROUP = "mysql.bootstrap-group" ()
@@ -284,20 +294,13 @@ fn clone(copy: &str, start_read_only: &str, args: &[&str]) -> Vec<String> {
     change_argv(&parts.concat(), &[&[HELPER_INPUT], args].concat())
 }
 
-/// The script of a helper pod that runs `measure` on the data directory which its input names.
-fn limit_data_loss(measure: &str, args: &[&str]) -> Vec<String> {
+/// The script of a helper pod that runs `measure` on the data directory which its input names, and
+/// then `limit`.
+fn limit_data_loss(measure: &str, limit: &str, args: &[&str]) -> Vec<String> {
     let start = format!(
-        "wait_for_input {HELPER_INPUT}\ndir=$(cut -d ' ' -f 3- {HELPER_INPUT})\nmeasure() {{\n"
+        "wait_for_input {HELPER_INPUT}\ngiven_dir=$(cut -d ' ' -f 3- {HELPER_INPUT})\n\
+         measure() {{\n"
     );
-    let end = "}\nmeasured=$(measure \"$@\" \"$dir\")\n";
-    change_argv(
-        &[
-            &start,
-            measure,
-            end,
-            include_str!("promotion/limit-data-loss.sh"),
-        ]
-        .concat(),
-        args,
-    )
+    let end = "}\nmeasured=$(measure \"$@\")\n";
+    change_argv(&[&start, measure, end, limit].concat(), args)
 }

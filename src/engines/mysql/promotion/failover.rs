@@ -15,14 +15,14 @@ use super::delayed::{self, not_most_advanced};
 use super::{Failover, eligibility, semi_sync_settings, steps};
 use crate::engine::script::probe_argv;
 use crate::engine::{
-    DataLoss, FailedPrimary, FailoverDetails, HelperTask, MemberServer, OldPrimary, ProbeAnswers,
-    Promotion, Redirect, Unreplicated,
+    AcceptedLoss, DataLoss, FailedPrimary, FailoverDetails, HelperTask, MemberServer, OldPrimary,
+    ProbeAnswers, Promotion, Redirect, Unreplicated,
 };
 use crate::engines::mysql::channel::Channel;
 use crate::engines::mysql::operations;
 use crate::engines::mysql::server::Server;
 use crate::model::{Known, Objection, Probe, Rule, is_at};
-use crate::phrase::{count, kubectl, text};
+use crate::phrase::{bytes, count, kubectl, text};
 use crate::plan::{Step, Summary, Timeout};
 
 /// The ID of the probe for unreplicated transactions.
@@ -47,19 +47,32 @@ pub(in crate::engines::mysql) fn measure_data_loss(
 
     let probed_pods = answers.parse(Server::read);
     let candidate = probed_pods.answer_of(&candidate.pod.name).ok()?;
-    let (file, _) = candidate.logs.last()?;
-    let (name, _) = file.rsplit_once('.')?;
-    let candidate_gtids = candidate.received_and_executed_gtids()?.to_string();
     let script = if candidate.is_mariadb() {
         include_str!("measure-data-loss-mariadb.sh")
     } else {
         include_str!("measure-data-loss.sh")
     };
+    let arguments = end_of_replication(candidate)?;
+    let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
     Some(Probe {
         id: DATA_LOSS_PROBE,
         container: member.container.clone(),
-        argv: probe_argv(script, &[name, &candidate_gtids]),
+        argv: probe_argv(script, &arguments),
     })
+}
+
+/// Describes how far the candidate has received the binary log of its source, as the arguments of
+/// the script that measures the rest.
+fn end_of_replication(candidate: &Server) -> Option<Vec<String>> {
+    if candidate.is_mariadb() {
+        let (name, _) = candidate.logs.last()?.0.rsplit_once('.')?;
+        let gtids = candidate.received_and_executed_gtids()?;
+        return Some(vec![name.to_owned(), gtids.to_string()]);
+    }
+
+    let channel = candidate.channels.first()?;
+    let (file, offset) = channel.received_position.clone()?;
+    Some(vec![channel.source_uuid.clone()?, file, offset.to_string()])
 }
 
 impl Failover<'_> {
@@ -339,18 +352,21 @@ impl Failover<'_> {
         }
     }
 
-    /// The size of transactions is not measured, so a limit in bytes allows no lost transaction.
     fn limit_loss(&self) -> Option<HelperTask> {
-        let (name, _) = self.candidate.logs.last()?.0.rsplit_once('.')?;
+        let mut arguments = end_of_replication(self.candidate)?;
         let operation = if self.candidate.is_mariadb() {
+            // The size of its transactions is not measured, so every limit allows none.
             operations::LIMIT_DATA_LOSS_MARIADB
         } else {
+            let limit = match self.request.accepted_loss {
+                Some(AcceptedLoss::Bytes(limit)) => limit.min(i64::MAX.unsigned_abs()),
+                Some(AcceptedLoss::Any | AcceptedLoss::Confirm) | None => 0,
+            };
+            arguments.push(limit.to_string());
             operations::LIMIT_DATA_LOSS
         };
-        let operation = operation.with(&[
-            name,
-            &self.candidate.received_and_executed_gtids()?.to_string(),
-        ]);
+        let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
+        let operation = operation.with(&arguments);
         Some(HelperTask::measuring(
             self.failed_primary.pod.as_str(),
             operation,
@@ -394,28 +410,44 @@ impl Failover<'_> {
     /// Returns the unreplicated transactions of the failed primary, as far as they could be
     /// measured.
     fn data_loss(&self) -> DataLoss {
-        let number = match self
-            .measured_loss(DATA_LOSS_PROBE)
-            .and_then(|text| self.count_missing(text))
-        {
-            Ok(number) => number,
-            Err(why) => return DataLoss::unknown(why),
-        };
-        let bytes = if number == 0 {
-            Known::Value(0)
-        } else {
-            Known::unknown(format!("{}, size not measured", transactions(number)))
-        };
-        DataLoss {
-            bytes,
-            transactions: Known::Value(number),
-            estimate: None,
-        }
+        let loss = self.measured_loss(DATA_LOSS_PROBE).and_then(|text| {
+            if self.candidate.is_mariadb() {
+                self.loss_of_mariadb(text)
+            } else {
+                self.loss_of_mysql(text).ok_or_else(unexpected_output)
+            }
+        });
+        loss.unwrap_or_else(DataLoss::unknown)
     }
 
-    /// Counts the transactions in the output of `measure-data-loss.sh` that the candidate does not
+    /// Adds up the transactions in the output of `measure-data-loss.sh` that the candidate does not
     /// have.
-    fn count_missing(&self, text: &str) -> Result<u64, String> {
+    fn loss_of_mysql(&self, text: &str) -> Option<DataLoss> {
+        let candidate_gtids = self.candidate.received_and_executed_gtids();
+        let mut transactions = 0;
+        let mut bytes: u64 = 0;
+        for line in text.trim_end().strip_suffix("end")?.lines() {
+            let (gtid, size) = line.split_once(' ')?;
+            // The candidate may have received it since the probe.
+            if gtid != "-"
+                && let Some(received) = &candidate_gtids
+                && received.count_missing(gtid)? == 0
+            {
+                continue;
+            }
+            transactions += 1;
+            bytes = bytes.checked_add(size.parse().ok()?)?;
+        }
+        Some(DataLoss {
+            bytes: Known::Value(bytes),
+            transactions: Known::Value(transactions),
+            estimate: None,
+        })
+    }
+
+    /// Counts the transactions in the output of `measure-data-loss-mariadb.sh` that the candidate
+    /// does not have.
+    fn loss_of_mariadb(&self, text: &str) -> Result<DataLoss, String> {
         let line = |prefix: &str| {
             let found = text.lines().find_map(|line| line.strip_prefix(prefix));
             found.map(str::trim).ok_or_else(unexpected_output)
@@ -441,9 +473,19 @@ impl Failover<'_> {
         }
 
         // The candidate may have received more since the probe.
-        candidate_gtids
+        let number = candidate_gtids
             .count_missing(lost)
-            .ok_or_else(unexpected_output)
+            .ok_or_else(unexpected_output)?;
+        let bytes = if number == 0 {
+            Known::Value(0)
+        } else {
+            Known::unknown(format!("{}, size not measured", transactions(number)))
+        };
+        Ok(DataLoss {
+            bytes,
+            transactions: Known::Value(number),
+            estimate: None,
+        })
     }
 }
 
@@ -483,10 +525,16 @@ fn describe_data_loss(from: &str, to: &str, loss: &DataLoss) -> Summary {
         Known::Value(0) => Summary::promising(format!(
             "failover from {from} without data loss: {to} has all of its transactions"
         )),
-        Known::Value(number) => Summary::of_data(format!(
-            "failover discards data that exists only on {from}: {}",
-            transactions(*number)
-        )),
+        Known::Value(number) => {
+            let size = match &loss.bytes {
+                Known::Value(size) => format!(" ({} of binary log)", bytes(*size)),
+                Known::Unknown(_) => String::new(),
+            };
+            Summary::of_data(format!(
+                "failover discards data that exists only on {from}: {}{size}",
+                transactions(*number)
+            ))
+        }
         Known::Unknown(why) => Summary::of_data(format!(
             "failover discards all transactions that exist only on {from}; their number is unknown \
              ({why})"

@@ -1,17 +1,13 @@
-# Runs in a helper pod, after `measure-data-loss.sh` has printed $measured. Fails if a failed
-# primary has transactions that are not in $candidate_gtids.
-candidate_gtids=$2
+# Runs in a helper pod, after `measure-data-loss.sh` has printed $measured. Fails if the transactions
+# of a failed primary that the candidate lacks have more than $accepted_bytes.
+accepted_bytes=$4
 
-# shellcheck disable=SC2046 # several words
-set -- $(printf '%s\n' "$measured" | values_of lost | tr ',' ' ')
-if [ "$#" != 0 ]; then failed "more than --accept-loss would be lost (committed transactions: $#)"; fi
-# Only the last files were read. The first part of a GTID is its server or domain, the last one its highest number.
-origin() { case $1 in *:*) echo "${1%%:*}" ;; *) echo "${1%%-*}" ;; esac; }
-for needed in $(printf '%s\n' "$measured" | values_of before | tr ',' ' '); do
-  has=0
-  for known in $(echo "$candidate_gtids" | tr ',' ' '); do
-    if [ "$(origin "$known")" = "$(origin "$needed")" ] && [ "${known##*[-:]}" -gt "$has" ]; then has=${known##*[-:]}; fi
-  done
-  if [ "${needed##*[-:]}" -gt "$has" ]; then failed "the candidate is more than two binary log files behind"; fi
-done
-report "lost committed transactions: 0"
+transactions=0 bytes=0
+while read -r _ size; do
+  if [ -n "$size" ]; then transactions=$((transactions + 1)) bytes=$((bytes + size)); fi
+done <<END
+$measured
+END
+loss="committed transactions: $transactions, bytes of binary log: $bytes"
+if [ "$bytes" -gt "$accepted_bytes" ]; then failed "more than --accept-loss would be lost ($loss)"; fi
+report "lost $loss"

@@ -1,8 +1,8 @@
 # Runs in the container of a MariaDB server that does not respond, and changes nothing. Prints the
 # GTIDs from before its last two binary log files, and the transactions in these files that come
-# after $candidate_gtids. $binlog_name is the base name of the files, and $dir the data directory if
-# no server runs.
-binlog_name=$1 candidate_gtids=$2 dir=${3:-/var/lib/mysql}
+# after $candidate_gtids. $binlog_name is the base name of the files. A helper pod sets $given_dir to the
+# data directory.
+binlog_name=$1 candidate_gtids=$2 dir=${given_dir:-/var/lib/mysql}
 
 set -eu
 for process in /proc/[0-9]*; do

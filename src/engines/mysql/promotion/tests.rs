@@ -702,31 +702,22 @@ fn unreplicated_transactions_are_counted_in_the_failed_primarys_binary_log() {
     };
     let source = ALL.split(':').next().expect("a source");
     let (summary, transactions, bytes) = lost(&format!(
-        "before {ALL}\nlost {source}:3,{source}:4,{source}:5\n"
+        "- 10\n{source}:3 100\n{source}:4 200\n{source}:5 300\nend\n"
     ));
     assert_eq!(
         (transactions, bytes),
-        (Some(2), None),
+        (Some(3), Some(510)),
         "the candidate received one of them meanwhile"
     );
     assert!(
-        summary.ends_with("discards data that exists only on db-0: 2 committed transactions"),
+        summary.ends_with("only on db-0: 3 committed transactions (510B of binary log)"),
         "{summary}"
     );
-    assert_eq!(
-        (
-            lost(&format!("before {ALL}\nlost \n")).1,
-            lost("before \nlost \n").2
-        ),
-        (Some(0), Some(0))
-    );
-    let (summary, transactions, _) = lost(&format!("before {source}:1-9\nlost \n"));
-    assert_eq!(transactions, None);
-    assert!(
-        summary.contains("db-1 is more than two binary log files behind"),
-        "{summary}"
-    );
-    assert_eq!(lost("mysqlbinlog: not found").1, None);
+    let (_, transactions, bytes) = lost("end\n");
+    assert_eq!((transactions, bytes), (Some(0), Some(0)));
+    for incomplete in ["", &format!("{source}:4 200\n"), "- many\nend\n"] {
+        assert_eq!(lost(incomplete).1, None, "{incomplete}");
+    }
 }
 
 #[test]
