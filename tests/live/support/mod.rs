@@ -592,6 +592,11 @@ static OTHER_IMAGE: OnceLock<(&str, &str)> = OnceLock::new();
 /// Gives all workloads of this test another version of an image.
 pub(crate) fn use_image(usual: &'static str, other: &'static str) {
     load_image(other);
+    replace_image(usual, other);
+}
+
+/// The same for an image that is loaded already.
+pub(crate) fn replace_image(usual: &'static str, other: &'static str) {
     OTHER_IMAGE
         .set((usual, other))
         .expect("one test in each process");
