@@ -56,7 +56,7 @@ wait_for_input() {
 # Ends a script in a helper pod with a result for the user.
 report() {
   printf %s "$1" >/dev/termination-log
-  ok
+  ok "$1"
 }
 # Ends the script after a program failed with the exit code $1 and the output $2. A missing program or permission is not retried.
 exit_on_error() {

@@ -72,6 +72,8 @@ pub struct LiveCluster<'a> {
     evictions: RefCell<Vec<Eviction>>,
     /// The output of the helper pod that has read each PVC, or the reason for its failure.
     pub(crate) inspections: RefCell<BTreeMap<ClaimName, String>>,
+    /// What helper pods have found or done, for the end of the run.
+    pub(crate) reports: RefCell<Vec<String>>,
     /// When a released member that has not started was last checked for obstacles.
     start_checked: Cell<Option<Instant>>,
     /// The members whose pending pod was replaced because of its requests.
@@ -91,6 +93,7 @@ impl<'a> LiveCluster<'a> {
             final_copy: RefCell::default(),
             evictions: RefCell::default(),
             inspections: RefCell::default(),
+            reports: RefCell::default(),
             start_checked: Cell::default(),
             downsized: RefCell::default(),
             terminal: None,
@@ -901,10 +904,12 @@ impl<'a> LiveCluster<'a> {
             && self.plan.goal != Goal::ReadPositions
             && VolumeContent::parse(&report).is_none()
         {
-            self.cluster.warn(format!(
-                "measured on the volumes of {member}: {}",
-                Quote::from(report)
-            ));
+            let line = format!("volumes of {member}: {}", Quote::from(report));
+            let mut reports = self.reports.borrow_mut();
+            // The deletion is repeated until the pod is gone.
+            if !reports.contains(&line) {
+                reports.push(line);
+            }
         }
 
         require_done(helper::delete(self.cluster, &self.plan.workload, name).await?)

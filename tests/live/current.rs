@@ -1,6 +1,6 @@
 //! Tests of other modules, with the newest versions that can be had.
 
-use crate::support::use_image;
+use crate::support::{load_image, replace_image, use_image};
 use crate::{etcd, exchange, kafka, mysql, promote, rabbitmq, recovery, redis};
 
 #[test]
@@ -12,6 +12,13 @@ fn postgresql_18_is_switched_over() {
 #[test]
 fn postgresql_18_is_exchanged_restarted_failed_over_and_rebuilt() {
     use_image("postgres:17", "postgres:18");
+    exchange::postgres_on_local_volumes();
+}
+
+#[test]
+fn postgresql_19_is_exchanged_restarted_failed_over_and_rebuilt() {
+    load_image("postgres-next:19");
+    replace_image("postgres:17", "postgres:19");
     exchange::postgres_on_local_volumes();
 }
 

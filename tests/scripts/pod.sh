@@ -28,6 +28,11 @@ mount --bind "$volume" ".$path"
 if [ "$name" != helper ]; then
   mkdir shared
   mount --bind /mnt/shared shared
+else
+  # As the kubelet does for `fsGroup: 999` at each mount. No entrypoint reverts that in a helper pod.
+  chgrp -hR 999 "$volume"
+  chmod -R ug+rwX "$volume"
+  find "$volume" -type d -exec chmod g+s {} +
 fi
 mount --bind "$busybox" busybox
 mount --bind /mnt/hosts etc/hosts

@@ -48,6 +48,18 @@ const POSTGRES: Fixture = Fixture {
     stop: "INT",
 };
 
+/// The newest version that can be had. Its checkpoint record is longer than that of 12 to 18.
+const POSTGRES_19: Fixture = Fixture {
+    image: "postgres-next:19",
+    environment: &[
+        "PATH=/usr/lib/postgresql/19/bin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
+        "LANG=C.UTF-8",
+        "PGDATA=/var/lib/postgresql/data/pgdata",
+        "POSTGRES_PASSWORD=superuser's password",
+    ],
+    ..POSTGRES
+};
+
 /// Runs a statement as the superuser.
 #[track_caller]
 pub(crate) fn sql(set: &StatefulSet, ordinal: usize, statement: &str) -> String {
@@ -61,7 +73,11 @@ pub(crate) fn sql(set: &StatefulSet, ordinal: usize, statement: &str) -> String 
 
 /// Starts a StatefulSet with a table of 100 rows.
 pub(crate) fn start_with_data() -> StatefulSet {
-    let set = StatefulSet::start(&POSTGRES);
+    start_version_with_data(&POSTGRES)
+}
+
+fn start_version_with_data(fixture: &'static Fixture) -> StatefulSet {
+    let set = StatefulSet::start(fixture);
     sql(
         &set,
         0,
@@ -84,6 +100,26 @@ fn fast_switchover_loses_no_data() {
         ""
     );
     assert_eq!(sql(&set, 0, "SHOW default_transaction_read_only"), "off");
+}
+
+#[test]
+fn postgresql_19_is_switched_over_failed_over_and_rewound() {
+    let mut set = start_version_with_data(&POSTGRES_19);
+    for (from, to) in [(0, 1), (1, 0)] {
+        let promotion = set.plan_switchover(from, to, SwitchoverPath::Fast);
+        assert!(promotion.fence.is_empty(), "not the fast path");
+        set.run_switchover(from, to, SwitchoverPath::Fast);
+        set.wait_until_all_replicate_from(to);
+        assert_eq!(rows(&set, to), "100");
+    }
+
+    fail_primary(&set, 0);
+    let promotion = set.plan_failover(0, 1);
+    assert_eq!(data_loss(&promotion).transactions, Known::Value(3));
+    let rejoin = set.run_failover(0, &promotion).unwrap();
+    assert_eq!(set.rejoin(0, &rejoin).unwrap(), "rewound");
+    set.wait_until_all_replicate_from(1);
+    assert_eq!(rows(&set, 0), "100");
 }
 
 #[test]
@@ -406,6 +442,30 @@ fn failover_counts_unreplicated_transactions_and_rewinds_the_old_primary() {
     assert_eq!(rows(&set, 0), "100");
 }
 
+/// The crash recovery needs settings that only the arguments of the member have.
+#[test]
+fn crashed_primary_with_a_logical_slot_is_rewound() {
+    const LOGICAL: Fixture = Fixture {
+        command: r#"
+            if [ ! -e "$PGDATA" ] && [ "$HOSTNAME" != db-0 ]; then
+              PGPASSWORD=replicator pg_basebackup -D "$PGDATA" -R -c fast -S "db_${HOSTNAME#*-}" \
+                -d "host=db-0.db user=replicator application_name=$HOSTNAME" ||
+                { rm -rf "$PGDATA"; exit; }
+            fi
+            exec docker-entrypoint.sh postgres -c shared_buffers=16MB -c wal_log_hints=on \
+              -c wal_level=logical -c wal_keep_size=64MB -c wal_receiver_timeout=2s"#,
+        ..POSTGRES
+    };
+    let mut set = start_version_with_data(&LOGICAL);
+    let slot = "SELECT pg_create_logical_replication_slot('reader', 'pgoutput')";
+    sql(&set, 0, slot);
+    fail_primary(&set, 0);
+    let promotion = set.plan_failover(0, 1);
+    let rejoin = set.run_failover(0, &promotion).unwrap();
+    assert_eq!(set.rejoin(0, &rejoin).unwrap(), "rewound");
+    set.wait_until_all_replicate_from(1);
+}
+
 /// Its control file looks like that of a standby which was shut down at the last checkpoint.
 #[test]
 fn primary_that_was_stopped_during_its_crash_recovery_is_rewound() {
@@ -517,7 +577,11 @@ fn old_primary_that_cannot_be_rewound_is_recloned() {
     let rejoin = set.run_failover(0, &promotion).unwrap();
     set.node
         .run("rm /mnt/volumes/db-0/pgdata/global/pg_control", &[]);
-    assert_eq!(set.rejoin(0, &rejoin).unwrap(), "re-cloned");
+    let method = set.rejoin(0, &rejoin).unwrap();
+    assert!(
+        method.starts_with("re-cloned, because it cannot be rewound: pg_rewind: error: "),
+        "{method}"
+    );
     set.wait_until_all_replicate_from(1);
     assert_eq!(rows(&set, 0), "100");
     assert_eq!(

@@ -212,7 +212,8 @@ fn postgres_is_cloned_and_recloned_with_its_tablespaces_and_its_wal_directory() 
     let rejoin = set.run_failover(0, &promotion).unwrap();
     set.node
         .run("rm /mnt/volumes/db-0/pgdata/global/pg_control", &[]);
-    assert_eq!(set.rejoin(0, &rejoin).unwrap(), "re-cloned");
+    let method = set.rejoin(0, &rejoin).unwrap();
+    assert!(method.starts_with("re-cloned, because"), "{method}");
     set.wait_until_all_replicate_from(1);
     assert_complete(&set, 0);
 }

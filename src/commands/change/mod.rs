@@ -373,6 +373,9 @@ impl Change<'_> {
         drop(progress);
 
         self.context.records.inspections.swap(&target.inspections);
+        for report in target.reports.take() {
+            self.context.ui.status(&report);
+        }
         for warning in target.warnings() {
             self.context.ui.warn(&warning);
         }

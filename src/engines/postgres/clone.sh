@@ -1,5 +1,5 @@
 # Runs in a helper pod: clones the primary onto empty volumes. It never deletes a database.
-# The arguments are the locations of the tablespaces. Sets $method for `finish-standby.sh`.
+# The arguments are the locations of the tablespaces.
 tablespaces=$(printf '%s\n' "$@")
 
 # Skips the deletion of old files: a forged journal could name any directory of a member.
@@ -19,4 +19,3 @@ elif [ ! -e "$dir/backup_label" ]; then
   take_backup
   install_clone
 fi
-method=cloned

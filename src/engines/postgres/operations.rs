@@ -1,7 +1,6 @@
 //! The commands that change PostgreSQL, or whose output another command reads.
 
 use super::pgbouncer;
-use super::promotion::wal_end::CHECKPOINT_BYTES;
 use crate::engine::operation::Parameter::{Host, Number, OneOf, Optional, Path, Text, Word};
 use crate::engine::operation::{Definition, operations};
 use crate::engine::script::change_argv;
@@ -151,9 +150,11 @@ operations! {
                 include_str!("archive/gap.sh"),
                 include_str!("archive/transfer.sh"),
                 include_str!("archive/before-rejoin.sh"),
+                include_str!("own-start.sh"),
                 include_str!("promotion/rejoin.sh"),
                 include_str!("archive/after-rejoin.sh")
             ),
+            r#"report "$method""#,
             args,
         )
     };
@@ -180,7 +181,7 @@ operations! {
     DISCONNECT_POOLS = "postgres.disconnect-pools" (Optional(&Word)) [Word]
         => |args| pgbouncer::script(include_str!("pgbouncer/disconnect.sh"), args);
     CLONE = "postgres.clone" (Path, Host, Number, Optional(&Word)) [Path]
-        => |args| helper_script(include_str!("clone.sh"), args);
+        => |args| helper_script(include_str!("clone.sh"), "ok", args);
 }
 
 pub(super) const PIPES: &[(Definition, Definition)] = &[
@@ -195,14 +196,16 @@ pub(super) const PIPES: &[(Definition, Definition)] = &[
 
 pub(super) const CLEANUPS: &[Definition] = &[DROP_SLOTS, RESTORE_SYNC_STANDBYS];
 
-/// A script that prepares the data directory of a standby in a helper pod.
-fn helper_script(text: &str, args: &[&str]) -> Vec<String> {
+/// A script that prepares the data directory of a standby in a helper pod. `result` is its last
+/// command.
+fn helper_script(text: &str, result: &str, args: &[&str]) -> Vec<String> {
     let parts = [
         SERVER,
         include_str!("promotion/connect-helper.sh"),
         include_str!("base-backup.sh"),
         text,
         include_str!("promotion/finish-standby.sh"),
+        result,
     ];
     let (common, own) = args.split_at(4);
     change_argv(&parts.concat(), &[common, &[HELPER_INPUT], own].concat())
@@ -240,11 +243,7 @@ fn required(names: &[&str]) -> String {
 /// Promotes a standby once its last record is a shutdown checkpoint after the position `earliest`.
 fn promote_at_wal_end(earliest: &str) -> Vec<String> {
     let wait = include_str!("promotion/wait-for-wal-end.sql").replace("{earliest}", earliest);
-    promote_after(
-        &wait
-            .replace("{seconds}", &WAL_END_TIMEOUT_SECONDS.to_string())
-            .replace("{record}", &CHECKPOINT_BYTES.to_string()),
-    )
+    promote_after(&wait.replace("{seconds}", &WAL_END_TIMEOUT_SECONDS.to_string()))
 }
 
 /// Promotes a standby after the statements `wait`.

@@ -1,4 +1,4 @@
--- One JSON document about one server: the same statement for PostgreSQL 12 to 18, primary or standby.
+-- One JSON document about one server: the same statement for PostgreSQL 12 and later, primary or standby.
 -- Views are returned as whole rows: their columns differ between versions. conninfo is removed: it holds passwords.
 -- Client sessions exclude Patroni's two and those of this tool. Any client can choose their names, so the role counts too.
 -- Without a WAL receiver, only the names of its files have the current timeline of a standby. Not every user may list them.

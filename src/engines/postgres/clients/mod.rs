@@ -24,7 +24,12 @@ pub(super) const CLIENTS: Clients = Clients {
         ),
         ("end-idle-sessions", &[include_str!("end-idle-sessions.sh")]),
     ],
-    reset_while_stopped: Some(&[ACCOUNTS, include_str!("private-server.sh"), RESET]),
+    reset_while_stopped: Some(&[
+        ACCOUNTS,
+        include_str!("../own-start.sh"),
+        include_str!("private-server.sh"),
+        RESET,
+    ]),
     cure,
     listener: Some(Listener {
         default_port: 5432,

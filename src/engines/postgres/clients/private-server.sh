@@ -6,12 +6,7 @@ PATH=$PATH:/usr/lib/postgresql/$major/bin
 private=$(mktemp -d /dev/shm/server.XXXXXX) || exit
 echo 'local all all trust' >"$private/hba.conf"
 : >"$private/empty.conf"
-# The arguments of the container are unknown here. Standbys and slots depend on these settings, and on the WAL.
-options=$(LC_ALL=C pg_controldata "$data" | while read -r name word value; do
-  case $name in max_prepared_xacts) name=max_prepared_transactions ;; max_locks_per_xact) name=max_locks_per_transaction ;; esac
-  if [ "$word" = setting: ]; then printf ' -c %s=%s' "$name" "$value"; fi
-done)
-if [ "$major" -ge 13 ]; then options="$options -c wal_keep_size=1TB"; else options="$options -c wal_keep_segments=65536"; fi
+prepare_own_start "$data"
 [ -e "$data/postgresql.conf" ] || options="$options -c config_file=$private/empty.conf"
 as_owner=
 if [ "$(id -u)" = 0 ]; then
@@ -23,11 +18,9 @@ if [ "$(id -u)" = 0 ]; then
     as_owner="setpriv --reuid=${owner%:*} --regid=${owner#*:} --clear-groups"
   fi
 fi
-# The fsGroup of a pod makes the directory writable for its group, which the server refuses.
-chmod g-w,o= "$data"
 trap '$as_owner pg_ctl -D "$data" -s -t 600 -m fast stop' EXIT
 $as_owner pg_ctl -D "$data" -s -t 600 -l "$private/log" -o "$options -c listen_addresses= -c port=$PGPORT -c ssl=off -c logging_collector=off \
-  -c unix_socket_directories=$private -c hba_file=$private/hba.conf -c synchronous_standby_names= -c max_replication_slots=1000 \
+  -c unix_socket_directories=$private -c hba_file=$private/hba.conf -c synchronous_standby_names= \
   -c max_logical_replication_workers=0" start || failed "$(tail -n 5 "$private/log")"
 export PGHOST="$private"
 if try_login; then user=$superuser; fi

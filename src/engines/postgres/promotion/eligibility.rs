@@ -1,6 +1,6 @@
 //! Objections to promoting a standby, and notes for the plan.
 
-use super::{Switchover, names, wal_end};
+use super::{Switchover, names};
 use crate::engine::replication::check_dns_name;
 use crate::engines::postgres::server::Server;
 use crate::model::{Known, Objection, Rule};
@@ -57,7 +57,8 @@ pub(super) fn manager_objections(switchover: &Switchover<'_>) -> Vec<Objection> 
 /// settings on a volume move.
 pub(super) fn exchange_objections(switchover: &Switchover<'_>) -> Vec<Objection> {
     let mut objections = manager_objections(switchover);
-    objections.extend(wal_end::check_detectable(switchover.primary));
+    // No other standby has to change its primary.
+    objections.extend(check_major_version(switchover.primary, 0));
     if switchover.candidate.has_on_volume("max_connections") {
         objections.extend(check_settings(switchover));
     }

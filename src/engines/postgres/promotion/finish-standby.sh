@@ -1,5 +1,5 @@
 # The end of a script in a helper pod: makes the data directory that of a standby.
-# Uses $dir, $slot and $conninfo of `connect-helper.sh`, and returns $method of the part in between.
+# Uses $dir, $slot and $conninfo of `connect-helper.sh`.
 escape() {
   rest=$1
   while [ -n "$rest" ]; do
@@ -38,4 +38,3 @@ rm -rf "$dir"/kubectl-stateful.*
 for place in "$dir" "$dir/pg_wal" "$dir"/pg_tblspc/*; do
   if [ -d "$place" ]; then sync -f "$place" || sync; fi
 done
-ok "$method"

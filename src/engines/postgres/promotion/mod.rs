@@ -21,7 +21,6 @@ mod repair;
 pub(super) mod repmgr;
 mod steps;
 mod unlogged;
-pub(super) mod wal_end;
 pub(in crate::engines) mod wal_readers;
 
 use self::names::SyncStandbys;
@@ -180,15 +179,6 @@ impl Switchover<'_> {
     /// Whether the candidate is promoted without waiting for the old primary to restart, and why.
     fn choose_path(&self) -> (bool, String) {
         let from = &self.from.pod.name;
-        if wal_end::check_detectable(self.primary).is_some() {
-            return (
-                false,
-                format!(
-                    "{from} must restart first: this PostgreSQL version was only tested that way"
-                ),
-            );
-        }
-
         match self.request.path {
             SwitchoverPath::Safe => (
                 false,

@@ -1,7 +1,7 @@
 # Runs in a helper pod: rewinds (pg_rewind) or re-clones (pg_basebackup) a failed primary. The old
 # data is deleted only after the base backup completes.
 # Uses $dir, $primary_host, $slot, $public_conninfo, $primary_server and $primary_identity of
-# `connect-helper.sh`, and sets $method for `finish-standby.sh`.
+# `connect-helper.sh`, and sets $method for the user.
 # If the data loss is limited, it gets the end of the replicated WAL, and the commits after it.
 replicated_end=${1-} announced_commits=${2-}
 
@@ -22,17 +22,31 @@ needs_crash_recovery() {
     *) false ;;
   esac
 }
+# Runs a program as the owner. If it fails, sets $obstacle to its first error.
+try_as_owner() {
+  output=$(as_owner "$@" 2>&1 </dev/null) && code=0 || code=$?
+  printf '%s\n' "$output"
+  [ "$code" != 0 ] || return 0
+  obstacle=$(printf '%s\n' "$output" | while read -r line; do
+    case $line in *FATAL:* | *PANIC:* | *error:* | *fatal:*) printf '%s\n' "$line" && break ;; esac
+  done)
+  obstacle=${obstacle:-$1 has exited with $code}
+  return 1
+}
 # pg_rewind would complete the crash recovery itself, but without the arguments of the member's pod: it fails if only those arguments set
 # wal_log_hints. pg_rewind also needs the WAL since the last common checkpoint, which the recovery would recycle.
 recover() {
   needs_crash_recovery || return 0
   rm -f "$dir/standby.signal"
-  as_owner postgres --single -F -D "$dir" -c wal_keep_size=1TB -c "wal_log_hints=$(control_data 'wal_log_hints setting')" template1 </dev/null
+  prepare_own_start "$dir"
+  # shellcheck disable=SC2086 # several words
+  try_as_owner postgres --single -F -D "$dir" $options template1
 }
 # The dry run changes nothing, and fails if the data cannot be rewound.
 rewind() {
-  [ -e "$dir/PG_VERSION" ] && recover && as_owner pg_rewind --dry-run -D "$dir" --source-server="$primary_server" &&
-    as_owner pg_rewind -D "$dir" --source-server="$primary_server"
+  obstacle="$dir has no database"
+  [ -e "$dir/PG_VERSION" ] && recover && try_as_owner pg_rewind --dry-run -D "$dir" --source-server="$primary_server" &&
+    try_as_owner pg_rewind -D "$dir" --source-server="$primary_server"
 }
 ask_primary() { psql -XAtqw -F ' ' -d "$primary_server" -c 'SET search_path = pg_catalog' -c "$1"; }
 # Prints the size in KiB of the tablespaces in $sizes that are on the file system of the directory $1.
@@ -63,12 +77,17 @@ clone() {
   fi
   install_backup
 }
-method=unchanged
+# A later attempt reports the method of this one. On a full volume, it cannot.
+record_method() {
+  method=$1
+  printf '%s\n' "$method" >"$dir/kubectl-stateful.method" || true
+}
+method=$(cat "$dir/kubectl-stateful.method" 2>/dev/null) || method=
+method=${method:-prepared by an earlier attempt}
 # backup_label plus standby.signal means an earlier attempt finished. Crash recovery would now write divergent WAL.
 if [ -e "$dir/backup_label" ] && [ -e "$dir/standby.signal" ]; then : >"$converted"; fi
 if is_backup_taken; then
   clone
-  method=re-cloned
 elif [ ! -e "$converted" ]; then
   # The failed primary may have committed more between the measurement and the end of its pod.
   if [ -n "$announced_commits" ]; then
@@ -83,10 +102,10 @@ elif [ ! -e "$converted" ]; then
     fi
   fi
   if rewind; then
-    method=rewound
+    record_method rewound
   else
+    record_method "re-cloned, because it cannot be rewound: $obstacle"
     clone
-    method=re-cloned
   fi
   : >"$converted"
 fi

@@ -248,22 +248,16 @@ fn a_delay_by_the_kubelets_back_off_is_shown_in_seconds() {
 }
 
 #[test]
-fn the_fast_path_and_the_exchange_need_a_version_with_a_known_checkpoint_record() {
-    let cases = [
-        (json!("110022"), false),
-        (json!("120003"), true),
-        (json!("180001"), true),
-        (json!("190000"), false),
-        (Value::Null, false),
-    ];
-    for (version, is_known) in cases {
+fn the_fast_path_and_the_exchange_have_no_upper_limit_of_the_version() {
+    for (version, is_supported) in [("110022", false), ("130003", true), ("250000", true)] {
         let mut scene = Scene::new();
         for server in 0..3 {
-            scene = scene.with(server, "/settings/server_version_num", version.clone());
+            scene = scene.with(server, "/settings/server_version_num", json!(version));
         }
 
         let switchover = scene.promotion(SwitchoverPath::Fast, "postgres");
-        assert_eq!(switchover.fence.is_empty(), is_known, "{version}");
+        let is_fast = switchover.objections.is_empty() && switchover.fence.is_empty();
+        assert_eq!(is_fast, is_supported, "{version}");
 
         let exchange = scene.promotion_by(
             METHODS.exchange,
@@ -277,7 +271,7 @@ fn the_fast_path_and_the_exchange_need_a_version_with_a_known_checkpoint_record(
             .objections
             .iter()
             .any(|objection| objection.rule == Rule::Settings);
-        assert_eq!(is_refused, !is_known, "{version}");
+        assert_eq!(is_refused, !is_supported, "{version}");
     }
 }
 
