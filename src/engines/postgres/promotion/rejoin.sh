@@ -37,7 +37,8 @@ try_as_owner() {
 # wal_log_hints. pg_rewind also needs the WAL since the last common checkpoint, which the recovery would recycle.
 recover() {
   needs_crash_recovery || return 0
-  rm -f "$dir/standby.signal"
+  # The member is fenced, and in this pod another process may have the ID in its lock file.
+  rm -f "$dir/standby.signal" "$dir/postmaster.pid"
   prepare_own_start "$dir"
   # shellcheck disable=SC2086 # several words
   try_as_owner postgres --single -F -D "$dir" $options template1
