@@ -38,8 +38,9 @@ is_from_earlier_container() {
   # shellcheck disable=SC3013 # dash, bash and BusyBox have it
   [ "$written" -gt "$initialized_seconds" ] && [ /dev -nt "$1" ]
 }
-# Replaces $name by the name under which the tables have that setting.
+# Sets $name to the name under which the tables have the setting $1.
 resolve_alias() {
+  name=$1
   case $name in
     *slave*) name=${name%%slave*}replica${name#*slave} ;;
     *ziplist*) [ "$major_version" -lt 7 ] || name=${name%%ziplist*}listpack${name#*ziplist} ;;
@@ -72,7 +73,7 @@ declare_directive() {
     save)
       case $value in '""' | "''") points= ;; *) points=${points:+$points }$(unquoted "$value") ;; esac
       value=$points ;;
-    *) resolve_alias ;;
+    *) resolve_alias "$name" ;;
   esac
   case $name:$value in
     user:*) declaration=user:$value ;;

@@ -63,15 +63,14 @@ store_user() {
   esac
 }
 is_other_setting() {
-  name=${1%%[[:space:]]*}
-  resolve_alias
+  resolve_alias "${1%%[[:space:]]*}"
   [ "$name" != "$stored_setting" ]
 }
 # Prints the directives for the setting $1 with the quoted value $2. Before Redis 7.0, a list must
 # have no quotes, and each of its entries a line.
 print_directive_lines() (
   set -f
-  # shellcheck disable=SC2046 # several words
+  # shellcheck disable=SC2046,SC2183 # several words
   case $1 in
     save) echo 'save ""' && { [ "$2" = '""' ] || printf 'save %s %s\n' $(unquoted "$2"); } ;;
     client-output-buffer-limit) printf 'client-output-buffer-limit %s %s %s %s\n' $(unquoted "$2") ;;
