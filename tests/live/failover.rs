@@ -202,7 +202,10 @@ fn a_failover_from_an_unresponsive_primary_loses_exactly_the_announced_transacti
         done.combined().contains("failover db-0 -> db-1 done"),
         "{done:?}"
     );
-    assert!(done.stderr.contains("volumes of db-0: rewound"), "{done:?}");
+    assert!(
+        done.stderr.contains(r#"volumes of db-0: "rewound""#),
+        "{done:?}"
+    );
     wait_for_primary(&namespace, "db-1");
     assert_eq!(service_target(&namespace), "db-1");
     namespace.sql("db-1", "INSERT INTO written VALUES (200)");
@@ -296,7 +299,7 @@ fn a_primary_whose_node_fails_rejoins_as_a_standby() {
     writer.until_more();
     let rejoined = namespace.changes(&rejoin);
     assert!(
-        rejoined.stderr.contains("volumes of db-0: rewound"),
+        rejoined.stderr.contains(r#"volumes of db-0: "rewound""#),
         "{rejoined:?}"
     );
     wait_for_primary(&namespace, "db-1");
