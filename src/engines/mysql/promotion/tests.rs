@@ -520,14 +520,14 @@ fn a_failed_primary_with_unreplicated_transactions_does_not_rejoin() {
             rejoin.after.len(),
         )
     };
-    let (note, steps) = plan_rejoin(&format!("before {ALL}\nlost {source}:4,{source}:5\n"));
+    let (note, steps) = plan_rejoin(&format!("{source}:4 200\n{source}:5 300\nend\n"));
     assert_eq!(steps, 0);
     assert!(
         note.contains("2 committed transactions that db-1 does not have")
             && note.contains("rebuild db-0"),
         "{note}"
     );
-    let (note, steps) = plan_rejoin(&format!("before {ALL}\nlost \n"));
+    let (note, steps) = plan_rejoin("end\n");
     assert_eq!((steps, note.as_str()), (1, ""));
 }
 
@@ -572,11 +572,7 @@ fn the_only_replica_saves_the_replication_credentials_for_the_failed_primary() {
     );
 
     let source = ALL.split(':').next().expect("a source");
-    let old_primary = probe_stdout(
-        "db-0",
-        "mysql-remains",
-        &format!("before {ALL}\nlost {source}:4\n"),
-    );
+    let old_primary = probe_stdout("db-0", "mysql-remains", &format!("{source}:4 200\nend\n"));
     let left = promotion_with_siblings(
         &[],
         &[answer(MY, "healthy", "db-1"), old_primary],
