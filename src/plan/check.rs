@@ -299,7 +299,7 @@ pub struct EngineCheck {
 
 impl EngineCheck {
     /// The parameter with a replication position that a member had when the plan was made.
-    /// Equivalent plans may differ in it.
+    /// It is a lower bound, which later writes cannot violate, so plans are compared without it.
     pub const MINIMUM: &str = "minimum";
 
     /// The code of the check that the candidate of a promotion still has its data. It must hold

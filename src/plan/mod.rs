@@ -13,6 +13,7 @@
 mod adoption;
 mod check;
 mod debug;
+mod decisions;
 mod early_route;
 mod effect;
 mod event;
@@ -32,8 +33,6 @@ mod run;
 mod sequence;
 mod step;
 mod summary;
-
-use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -595,38 +594,6 @@ impl Plan {
     /// The overrides for the checks of its steps.
     pub fn overrides(&self) -> Overrides {
         Overrides::Shown(self.accepted.clone())
-    }
-
-    /// Whether another plan makes the same changes to the same StatefulSet. Notes may differ: they
-    /// mention sessions, for example.
-    pub fn is_equivalent(&self, other: &Self) -> bool {
-        let overridden = |plan: &Self| -> BTreeSet<_> {
-            plan.accepted
-                .iter()
-                .map(|accepted| (accepted.rule, accepted.about.clone()))
-                .collect()
-        };
-        self.goal == other.goal
-            && self.statefulsets().eq(other.statefulsets())
-            && self.engine == other.engine
-            && self.steps_without_positions() == other.steps_without_positions()
-            && self.may_create_pod == other.may_create_pod
-            && self.confirmations == other.confirmations
-            && self.caveats == other.caveats
-            && overridden(self) == overridden(other)
-    }
-
-    /// The steps without the replication positions in their checks, which advance with every write.
-    fn steps_without_positions(&self) -> Vec<Step> {
-        let mut steps: Vec<Step> = self.steps().cloned().collect();
-        for step in &mut steps {
-            for check in step.requires.iter_mut().chain(&mut step.ensures) {
-                if let Check::Engine(check) = check {
-                    check.params.remove(EngineCheck::MINIMUM);
-                }
-            }
-        }
-        steps
     }
 
     /// Marks the plan as approved.

@@ -4,8 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use crate::model::Accepted;
-use crate::phrase::Flags;
+use crate::phrase::{Flags, list};
 use crate::plan::{Check, Goal, Plan, Step, Undo};
 
 /// How an element of a plan changed.
@@ -54,7 +53,16 @@ pub(super) fn differences(before: &Plan, now: &Plan, flags: &Flags) -> Vec<Diffe
             .iter()
             .map(|name| Difference::new(ChangeKind::Changed, format!("{name} was replaced"))),
     );
-    found.extend(diff_steps(before, now, replaced.is_empty()));
+    if !before.statefulsets().eq(now.statefulsets()) {
+        let names: Vec<_> = now.statefulsets().map(|set| &set.name).collect();
+        let description = format!("the StatefulSets of the database are {}", list(&names));
+        found.push(Difference::new(ChangeKind::Changed, description));
+    }
+    found.extend(diff_steps(
+        &before.decisions(),
+        &now.decisions(),
+        replaced.is_empty(),
+    ));
     if before.may_create_pod != now.may_create_pod {
         for (kind, plan) in [(ChangeKind::Gone, before), (ChangeKind::New, now)] {
             if let Some(member) = &plan.may_create_pod {
@@ -67,11 +75,17 @@ pub(super) fn differences(before: &Plan, now: &Plan, flags: &Flags) -> Vec<Diffe
         (ChangeKind::Gone, before, now),
         (ChangeKind::New, now, before),
     ] {
-        for one in &plan.accepted {
-            let is_same =
-                |accepted: &Accepted| accepted.rule == one.rule && accepted.about == one.about;
-            if !other.accepted.iter().any(is_same) {
-                found.push(Difference::new(kind, one.to_string()));
+        for accepted in plan.accepted.iter().filter(|one| !other.lists(one)) {
+            found.push(Difference::new(kind, accepted.to_string()));
+        }
+        for caveat in &plan.caveats {
+            if !other.caveats.contains(caveat) {
+                found.push(Difference::new(kind, caveat));
+            }
+        }
+        for confirmation in &plan.confirmations {
+            if !other.confirmations.contains(confirmation) {
+                found.push(Difference::new(kind, &confirmation.statement));
             }
         }
     }
@@ -89,6 +103,21 @@ fn diff_goal(before: &Goal, now: &Goal) -> Option<Difference> {
                 format!("replicas is {now}, not {before}"),
             ))
         }
+        (
+            Goal::Promote {
+                from: Some(before), ..
+            }
+            | Goal::Exchange {
+                primary: before, ..
+            },
+            Goal::Promote {
+                from: Some(now), ..
+            }
+            | Goal::Exchange { primary: now, .. },
+        ) if before != now => Some(Difference::new(
+            ChangeKind::Changed,
+            format!("the primary is {now}, not {before}"),
+        )),
         (before, now) if before == now => None,
         (_, now) => Some(Difference::new(
             ChangeKind::Changed,
@@ -150,44 +179,66 @@ fn resource(kind: &str) -> &str {
 }
 
 /// Compares the steps that have the same effect. `report_uid_changes` includes steps that differ
-/// only in uids.
-fn diff_steps(before: &Plan, now: &Plan, report_uid_changes: bool) -> Vec<Difference> {
+/// only in what no screen shows, such as uids.
+fn diff_steps(before: &[Step], now: &[Step], report_uid_changes: bool) -> Vec<Difference> {
     // A plan may repeat an effect at its end, unless that is still applied.
     let same = |one: &Step, other: &Step| {
         one.when == other.when && one.effect.to_string() == other.effect.to_string()
     };
     let mut found = Vec::new();
-    for old in before.steps() {
-        match now.steps().find(|new| same(old, new)) {
-            None => found.push(Difference::new(
-                ChangeKind::Gone,
-                format!("step \"{}\"", old.effect),
-            )),
-            Some(new) if old != new => {
-                let changes = describe_step_changes(old, new);
-                if !changes.is_empty() {
-                    found.push(Difference::new(
-                        ChangeKind::Changed,
-                        format!("step \"{}\": {}", old.effect, changes.join(", ")),
-                    ));
-                } else if report_uid_changes {
-                    let description = format!(
-                        "step \"{}\" runs in another pod or changes another member",
-                        old.effect
-                    );
-                    found.push(Difference::new(ChangeKind::Changed, description));
-                }
-            }
-            Some(_) => {}
+    for old in before.iter().filter(|old| !now.contains(old)) {
+        let Some(new) = now.iter().find(|new| same(old, new)) else {
+            let description = format!("step \"{}\"", old.effect);
+            found.push(Difference::new(ChangeKind::Gone, description));
+            continue;
+        };
+        let mut changes = describe_step_changes(old, new);
+        if changes.is_empty() && report_uid_changes {
+            changes.push(describe_hidden_change(old, new));
+        }
+        if !changes.is_empty() {
+            let description = format!("step \"{}\": {}", old.effect, changes.join(", "));
+            found.push(Difference::new(ChangeKind::Changed, description));
         }
     }
-    let new = now
-        .steps()
-        .filter(|new| !before.steps().any(|old| same(old, new)));
-    found.extend(
-        new.map(|step| Difference::new(ChangeKind::New, format!("step \"{}\"", step.effect))),
-    );
+    for new in now {
+        if !before.iter().any(|old| same(old, new)) {
+            let description = format!("step \"{}\"", new.effect);
+            found.push(Difference::new(ChangeKind::New, description));
+        }
+    }
+    if found.is_empty() && report_uid_changes && before != now {
+        found.push(Difference::new(
+            ChangeKind::Changed,
+            "the order of the steps",
+        ));
+    }
     found
+}
+
+/// Describes the difference between two steps that look the same in a plan.
+fn describe_hidden_change(old: &Step, new: &Step) -> String {
+    let (old_members, new_members) = (old.effect.members(), new.effect.members());
+    if old_members != new_members {
+        return format!("now in {}, not {}", list(&new_members), list(&old_members));
+    }
+
+    let old_checks = old.requires.iter().chain(&old.ensures);
+    let new_checks = new.requires.iter().chain(&new.ensures);
+    for pair in old_checks.zip(new_checks) {
+        if let (Check::Engine(old), Check::Engine(new)) = pair
+            && let Some(name) = new
+                .params
+                .keys()
+                .find(|name| old.param(name) != new.param(name))
+        {
+            return format!(
+                "the condition \"{}\" differs in its {name}",
+                new.description
+            );
+        }
+    }
+    "a detail that -o json shows".to_owned()
 }
 
 /// Describes the differences between two steps with the same effect, as far as they are visible in
@@ -370,6 +421,36 @@ mod tests {
         let step = "Changed: step \"scale from 3 to 2 replicas\"";
         let expected = format!("{step}: now waits until 2 pods are ready, timeout 90s, not 60s");
         assert_eq!(describe_differences(&before, &now), [expected]);
+    }
+
+    #[test]
+    fn another_primary_is_named() {
+        let promotion = |from: &str| Plan {
+            goal: Goal::Promote {
+                from: Some(from.into()),
+                to: "db-2".into(),
+                failover: false,
+            },
+            ..plan(3, Vec::new(), &[])
+        };
+        let (before, now) = (promotion("db-0"), promotion("db-1"));
+        assert!(!before.covers(&now));
+        assert_eq!(
+            describe_differences(&before, &now),
+            ["Changed: the primary is db-1, not db-0"]
+        );
+    }
+
+    #[test]
+    fn another_order_of_steps_is_reported() {
+        let (first, second) = (step(4, "db-3", "a"), step(3, "db-2", "b"));
+        let before = plan(4, vec![first.clone(), second.clone()], &[]);
+        let now = plan(4, vec![second, first], &[]);
+        assert!(!before.covers(&now));
+        assert_eq!(
+            describe_differences(&before, &now),
+            ["Changed: the order of the steps"]
+        );
     }
 
     #[test]

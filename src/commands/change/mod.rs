@@ -39,7 +39,7 @@ use crate::execute::{
 };
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{JournalLocation, Journals, RunJournal, StoredRun, StoredRuns};
-use crate::model::{Accepted, Namespace, Objection, Overrides};
+use crate::model::{Accepted, Namespace, Objection, ObjectionKind, Overrides};
 use crate::phrase::{Text, text};
 use crate::plan::{
     Approved, Confirmation, Consent, Event, Goal, Origin, Plan, RequiredReads, Run, RunId, Step,
@@ -51,6 +51,12 @@ use crate::{phrase, planner};
 
 /// The most reasons in one sentence. A forged journal can cause any number of them.
 const MAX_REASONS: usize = 5;
+
+/// How long a confirmed plan waits for objections that have appeared during the question.
+const SETTLE_TIME: Duration = Duration::from_secs(20);
+
+/// The pause between two plans meanwhile.
+const SETTLE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The hint for a missing permission.
 pub(super) const RBAC_HINT: &str = "docs/rbac.md lists the permissions for this command";
@@ -228,13 +234,48 @@ impl Change<'_> {
             let consent = self.confirm_plan(&shown, draw)?;
 
             // Plan again, because the cluster may have changed while the prompt was open.
-            let fresh = build_plan().await?;
-            if fresh.is_equivalent(&plan) {
+            let fresh = self.plan_again(&build_plan).await?;
+            if plan.covers(&fresh) {
                 self.ensure_no_unfinished_run(journals, None).await?;
+                shown.take_commands_from(&fresh);
                 return Ok(Some(shown.approve(consent)));
             }
             self.report_plan_changes(&plan, &fresh)?;
             plan = fresh;
+        }
+    }
+
+    /// Plans after the answer. Traffic causes brief objections, as when a new index or topic has no
+    /// replicas yet. They must not cost the user the answer, so they get time to end.
+    async fn plan_again<F>(&self, build_plan: &F) -> Result<Plan, Failure>
+    where
+        F: AsyncFn() -> Result<Plan, Failure>,
+    {
+        let mut waiting_since: Option<Instant> = None;
+        loop {
+            let refusal = match build_plan().await {
+                Ok(plan) => return Ok(plan),
+                Err(refusal) => refusal,
+            };
+            let is_transient = |objection: &Objection| objection.kind == ObjectionKind::Transient;
+            let Some(first) = refusal.objections.first() else {
+                return Err(refusal);
+            };
+            if !refusal.objections.iter().all(is_transient) {
+                return Err(refusal);
+            }
+
+            match waiting_since {
+                Some(since) if since.elapsed() >= SETTLE_TIME => return Err(refusal),
+                Some(_) => {}
+                None => {
+                    self.context
+                        .ui
+                        .status(&format!("waiting: {}", first.reason));
+                    waiting_since = Some(Instant::now());
+                }
+            }
+            tokio::time::sleep(SETTLE_INTERVAL).await;
         }
     }
 
