@@ -168,16 +168,39 @@ fn port_socket_tls_and_user_are_found() {
 fn a_master_keeps_its_last_write_if_appendonly_is_enabled_and_a_new_path_is_reported() {
     let mut set = start_with("appendonly no");
     run(&set, 0, "write-spare aof optional");
+    run(&set, 0, "count-keys");
     redis_cli(&set, 0, "SET d 4");
     restart_with(&mut set, 0, "appendonly yes");
-    assert_eq!(run(&set, 0, "check-keys /data/dump.rdb no 3 current"), "");
+    assert_eq!(run(&set, 0, "check-keys /data/dump.rdb no current"), "");
     assert_eq!(redis_cli(&set, 0, "GET d"), "4");
 
+    run(&set, 0, "count-keys");
     restart_with(&mut set, 0, "dir /tmp");
-    let arguments = ["/data/dump.rdb", "yes", "4", "current"].map(str::to_owned);
+    let arguments = ["/data/dump.rdb", "yes", "current"].map(str::to_owned);
     let check = || set.run_operation(0, "redis.check-keys", &arguments, "");
     assert!(check().unwrap_err().contains("another dir"));
-    assert!(check().unwrap().starts_with("warning:"));
+    assert!(check().unwrap().contains("has 0 keys, and had 4"));
+}
+
+#[test]
+fn keys_are_compared_with_their_number_before_the_stop() {
+    let mut set = start_with("appendonly yes");
+    let check = |set: &StatefulSet| run(set, 0, "check-keys /data/dump.rdb yes current");
+    redis_cli(&set, 0, "SET session 1 EX 3600");
+    run(&set, 0, "count-keys");
+    redis_cli(&set, 0, "FLUSHALL");
+    restart_with(&mut set, 0, "");
+    // `resume` may repeat the step.
+    for _ in 0..2 {
+        assert!(check(&set).contains("has 0 keys, and had 3 without an expiry"));
+    }
+
+    run(&set, 0, "count-keys");
+    restart_with(&mut set, 0, "");
+    assert_eq!(check(&set), "");
+
+    restart_with(&mut set, 0, "");
+    assert!(check(&set).contains("their earlier number is not in /data"));
 }
 
 #[test]
@@ -279,14 +302,16 @@ fn no_spare_file_outlasts_a_restart_or_an_undo() {
     let before = set.pods[0].sh("ls /data");
     run(&set, 0, "write-spare snapshot required");
     run(&set, 0, "save-at-shutdown");
+    run(&set, 0, "count-keys");
     restart_with(&mut set, 0, "");
-    assert_eq!(run(&set, 0, "check-keys /data/dump.rdb yes 3 current"), "");
+    assert_eq!(run(&set, 0, "check-keys /data/dump.rdb yes current"), "");
     assert_eq!(set.pods[0].sh("ls /data"), before);
 
     redis_cli(&set, 0, "CONFIG SET appendonly no");
     set.pods[0].sh("rm -r /data/appendonlydir");
     let before = set.pods[0].sh("ls /data");
     run(&set, 0, "write-spare aof required");
+    run(&set, 0, "count-keys");
     run(&set, 0, "drop-spare");
     assert_eq!(set.pods[0].sh("ls /data"), before);
     assert!(redis_cli(&set, 0, "CONFIG GET appendonly").ends_with("no"));

@@ -1,12 +1,13 @@
 # Checks that a restarted master has loaded its data, and then deletes its spare file. The arguments
 # describe it before its stop. $spare is `current` if the other kind of file got the last write too.
-old_snapshot=$1 old_appendonly=$2 lasting_keys=$3 spare=$4
+old_snapshot=$1 old_appendonly=$2 spare=$3
 
 # Nothing here can bring the keys back, so `resume` must get past this step.
 report_loss() {
   loss="$1; copy the files in $2, and start the server with its earlier settings on them"
   printf '%s\n' "$loss" >"$state.loss"
-  rm -f "$aof_mark" "$snapshot_mark"
+  rm -f "${old_snapshot%/*}/$key_count" || true
+  delete_marks
   failed "$loss"
 }
 # shellcheck disable=SC3013 # dash, bash and BusyBox have it
@@ -16,16 +17,25 @@ has_other_path() {
   [ "${old_snapshot%/*}" -ef "$directory" ] || return 0
   [ "$appendonly" = no ] && ! [ "$old_snapshot" -ef "$snapshot" ]
 }
+# Sets $old_keys to the number that `count-keys.sh` has recorded, or to nothing. The copy in memory is for a repetition of this step.
+read_old_keys() {
+  old_keys=$(cat "$state.keys" || cat "$directory/$key_count" || cat "${old_snapshot%/*}/$key_count") || true
+  case $old_keys in '' | *[!0-9]*) old_keys= ;; *) echo "$old_keys" >"$state.keys" ;; esac
+}
+may_have_lost_keys() { [ -z "$old_keys" ] || [ $((keys * 2)) -lt "$old_keys" ]; }
 check_master() {
   count_keys
-  counted="it has $keys keys, and had $lasting_keys without an expiry"
+  read_old_keys 2>/dev/null
+  counted="it has $keys keys, and had ${old_keys:-an unknown number} without an expiry"
   if has_other_path; then report_loss "the master has started with another dir or dbfilename: $counted" "${old_snapshot%/*}"; fi
   if [ "$appendonly" != "$old_appendonly" ]; then
-    if [ "$spare" != current ] || [ $((keys * 2)) -lt "$lasting_keys" ] || has_ignored_newer_aof; then
+    if [ "$spare" != current ] || may_have_lost_keys || has_ignored_newer_aof; then
       keep_ignored_files
       report_loss "the master has started with appendonly $appendonly, and may lack writes: $counted" "$kept"
     fi
-  elif [ $((keys * 2)) -lt "$lasting_keys" ]; then
+  elif [ -z "$old_keys" ]; then
+    end_with_warning "the master has $keys keys; their earlier number is not in $directory, which may be another directory now, or was not writable"
+  elif may_have_lost_keys; then
     end_with_warning "unless clients have deleted them, the master has lost keys: $counted; all files in $directory are kept"
   fi
 }

@@ -3,6 +3,8 @@ kept=$directory/kubectl-stateful.not-loaded.$run_id
 # Each exists while the file of its kind is only a spare one, and has the run ID of the server that wrote it.
 aof_mark=$directory/kubectl-stateful.spare-aof
 snapshot_mark=$directory/kubectl-stateful.spare-snapshot
+# The name of the file with the number of keys without an expiry that the data had before a stop. `probe.sh` reads it too.
+key_count=kubectl-stateful.keys
 
 # Sets $persistence, $appendonly and the paths. Before 7.0 there is no $aof_directory.
 find_data_files() {
@@ -37,14 +39,18 @@ has_ignored_newer_aof() {
   done
   return 1
 }
-# Sets $keys to the number of keys in all databases.
+# Sets $keys to the number of keys in all databases, and $lasting_keys to that of those without an expiry.
 count_keys() {
   keyspace=$(cli INFO keyspace </dev/null) || again "the server does not respond"
-  keys=0
+  keys=0 lasting_keys=0
   for counts in $keyspace; do
-    case $counts in db*:keys=*) counts=${counts#*=} && keys=$((keys + ${counts%%,*})) ;; esac
+    case $counts in db*:keys=*,expires=*) ;; *) continue ;; esac
+    all=${counts#*:keys=} expiring=${counts#*,expires=}
+    keys=$((keys + ${all%%,*}))
+    lasting_keys=$((lasting_keys + ${all%%,*} - ${expiring%%,*}))
   done
 }
+delete_marks() { rm -f "$aof_mark" "$snapshot_mark" "$directory/$key_count"; }
 # Disables the append-only file if this server writes it only as a spare, and deletes it.
 stop_spare_aof() {
   [ "$(cat "$aof_mark" 2>/dev/null)" = "$run_id" ] || return 0
@@ -74,11 +80,11 @@ end_without_spares() {
     fi
     delete_aof
   fi
-  rm -f "$aof_mark" "$snapshot_mark"
+  delete_marks
   ok
 }
 # Keeps all files, because one may be the only copy.
 end_with_warning() {
-  rm -f "$aof_mark" "$snapshot_mark"
+  delete_marks
   ok "warning: $1"
 }

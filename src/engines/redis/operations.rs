@@ -88,8 +88,10 @@ operations! {
     WRITE_SPARE = "redis.write-spare"
         (OneOf(&["aof", "snapshot"]), OneOf(&["required", "optional"]))
         => |args| server(&[DATA_FILES, include_str!("write-spare.sh")].concat(), args);
+    COUNT_KEYS = "redis.count-keys" ()
+        => |args| server(&[DATA_FILES, include_str!("count-keys.sh")].concat(), args);
     CHECK_KEYS = "redis.check-keys"
-        (Text, OneOf(&["yes", "no"]), Number, OneOf(&["current", "older"]))
+        (Text, OneOf(&["yes", "no"]), OneOf(&["current", "older"]))
         => |args| server(&[DATA_FILES, include_str!("check-keys.sh")].concat(), args);
     SET_MASTER = "redis.set-master" (Host, Number)
         => |args| server(concat!(include_str!("promotion/set-master.sh"), "ok"), args);

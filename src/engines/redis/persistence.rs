@@ -210,6 +210,9 @@ impl MasterRestart {
         } else {
             None
         };
+        if check.is_some() {
+            maintenance.before.push(count_keys(&member));
+        }
         Some(Self { maintenance, check })
     }
 }
@@ -275,11 +278,23 @@ pub(super) fn save_at_shutdown(member: &MemberServer) -> Step {
     ))
 }
 
-/// Compares a master that has started again with the `earlier` server.
+/// Clients change the number of keys until the server stops, so a plan cannot have it.
+pub(super) fn count_keys(member: &MemberServer) -> Step {
+    let effect = member.poll(
+        format!(
+            "record the number of keys on the volume of {}",
+            member.pod.name
+        ),
+        operations::COUNT_KEYS.with(&[]),
+    );
+    Step::idempotent(effect, drop_spare(member), SAVE_TIMEOUT)
+}
+
+/// Compares a master that has started again with the `earlier` server. It needs [`count_keys`] on
+/// the same volume.
 pub(super) fn check_keys(master: &MemberServer, earlier: &Server, spare: Spare) -> Option<Step> {
     let path = earlier.snapshot.value()?.as_str();
     let appendonly = if earlier.has_aof { "yes" } else { "no" };
-    let keys = earlier.lasting_keys.to_string();
     let spare = match spare {
         Spare::Current => "current",
         Spare::Older => "older",
@@ -289,7 +304,7 @@ pub(super) fn check_keys(master: &MemberServer, earlier: &Server, spare: Spare) 
             "check that {} has loaded its keys; delete spare files",
             master.pod.name
         ),
-        operations::CHECK_KEYS.with(&[path, appendonly, &keys, spare]),
+        operations::CHECK_KEYS.with(&[path, appendonly, spare]),
     );
     let undo = Undo::not_needed("it changes no key");
     Some(Step::idempotent(effect, undo, SAVE_TIMEOUT))

@@ -20,6 +20,9 @@ case $answer in *aof_enabled:1*) appendonly=yes ;; *) appendonly=no ;; esac
 print_setting() { printf '== %s\n%s\n%s\n' "$1" "$1" "$2"; }
 print_setting appendonly "$appendonly"
 print_setting dir "$directory"
+if [ -r "$directory/kubectl-stateful.keys" ] && read -r recorded <"$directory/kubectl-stateful.keys"; then
+  printf '== recorded-keys\n%s\n' "$recorded"
+fi
 # No file records when a directory was first used. Since 7.0, a server reports whether its snapshot,
 # or the base of its append-only file, was empty.
 case $answer in *rdb_last_load_keys_loaded:0*)

@@ -76,8 +76,8 @@ pub(super) struct Server {
     pub(super) is_paused: bool,
     /// Number of keys in all databases.
     pub(super) keys: Known<u64>,
-    /// Number of keys that are known to have no expiry.
-    pub(super) lasting_keys: u64,
+    /// Number of keys without an expiry that a run has recorded on its volume before a stop.
+    pub(super) recorded_keys: Known<u64>,
     /// The cluster state that it reports.
     pub(super) state: Known<State>,
     /// The cluster nodes that it lists.
@@ -250,8 +250,7 @@ impl Server {
             sentinels: number(parts, "sentinels"),
             replicaof_lines: number(parts, "replicaof"),
             keys: all_keys(parts),
-            lasting_keys: in_keyspace(parts, "keys=")
-                .saturating_sub(in_keyspace(parts, "expires=")),
+            recorded_keys: number(parts, "recorded-keys"),
             next_start: NextStart::of(parts),
             has_config: !parts.contains_key("without-config"),
             is_paused: parts.contains_key("paused"),
@@ -416,16 +415,16 @@ fn connections(clients: &Info<'_>, replication: &Info<'_>) -> Option<Connections
 /// `DBSIZE` counts only database 0, but unlike `INFO` it fails while the server loads its data.
 fn all_keys(parts: &BTreeMap<&str, &str>) -> Known<u64> {
     match number::<u64>(parts, "keys") {
-        Known::Value(first) => Known::Value(first.max(in_keyspace(parts, "keys="))),
+        Known::Value(first) => Known::Value(first.max(in_keyspace(parts))),
         Known::Unknown(why) => Known::Unknown(why),
     }
 }
 
-/// Sums a field of the lines `db0:keys=3,expires=1,avg_ttl=0`.
-fn in_keyspace(parts: &BTreeMap<&str, &str>, prefix: &str) -> u64 {
+/// Sums the keys of the lines `db0:keys=3,expires=1,avg_ttl=0`.
+fn in_keyspace(parts: &BTreeMap<&str, &str>) -> u64 {
     let text = parts.get("keyspace").copied().unwrap_or_default();
     text.split([':', ','])
-        .filter_map(|field| field.strip_prefix(prefix)?.parse::<u64>().ok())
+        .filter_map(|field| field.strip_prefix("keys=")?.parse::<u64>().ok())
         .fold(0, u64::saturating_add)
 }
 

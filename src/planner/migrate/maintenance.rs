@@ -38,11 +38,11 @@ impl MaintenanceSteps {
         let healthy_after_undo = healthy_after_undo(situation, member);
         let rejoined = match before.first_mut() {
             // The first step is undone last, so its undo waits for all members. They might not
-            // become ready before that undo.
+            // become ready before that undo, if the engine has another sign that one has rejoined.
             Some(Step {
                 undo: Undo::Reverse(last),
                 ..
-            }) => {
+            }) if !rejoined_when.is_empty() => {
                 last.ensures.extend(healthy_after_undo);
                 rejoined_when
             }

@@ -40,7 +40,8 @@ pub(in crate::engines::redis) enum PromotionCheck {
     MostAdvanced {
         from: String,
     },
-    /// The member has loaded some keys, unless `minimum` is 0.
+    /// The member has loaded some keys, unless its data had none. `minimum` is their number in the
+    /// plan, and counts only if the volume has no later record of it.
     Loaded {
         minimum: String,
     },
@@ -239,13 +240,7 @@ impl Condition for PromotionCheck {
                 minimum,
                 process,
             } => judge_has_data(pod, server, id, minimum, process, all),
-            Self::Loaded { minimum } => match server.keys {
-                Known::Value(0) if minimum != "0" => {
-                    Verdict::broken(format!("{pod} has started without data"))
-                }
-                Known::Value(_) => Verdict::Holds,
-                Known::Unknown(_) => Verdict::not_yet(format!("{pod} loads its data")),
-            },
+            Self::Loaded { minimum } => judge_loaded(pod, server, minimum),
             Self::MostAdvanced { from } => judge_most_advanced(probed, server, from, all),
             Self::HighestOffset { discarded } => judge_highest_offset(probed, discarded, all),
             Self::Preferred { priority, sentinel } => {
@@ -259,6 +254,18 @@ impl Condition for PromotionCheck {
                 })
             }
         })
+    }
+}
+
+fn judge_loaded(pod: &str, server: &Server, planned_keys: &str) -> Verdict {
+    let had_keys = match server.recorded_keys {
+        Known::Value(recorded) => recorded > 0,
+        Known::Unknown(_) => planned_keys != "0",
+    };
+    match server.keys {
+        Known::Value(0) if had_keys => Verdict::broken(format!("{pod} has started without data")),
+        Known::Value(_) => Verdict::Holds,
+        Known::Unknown(_) => Verdict::not_yet(format!("{pod} loads its data")),
     }
 }
 

@@ -22,8 +22,9 @@ use crate::engine::{
     ExchangeDetails, FailoverByExchangeDetails, MemberServer, Promotion, PromotionRequest, Takeover,
 };
 use crate::engines::redis::persistence::{
-    ModeChange, Spare, check_keys, drop_spare, mode_change, new_path_risk, prepare_files,
-    save_at_shutdown, save_snapshot, write_missing_aof, write_snapshot, write_spare_aof,
+    ModeChange, Spare, check_keys, count_keys, drop_spare, mode_change, new_path_risk,
+    prepare_files, save_at_shutdown, save_snapshot, write_missing_aof, write_snapshot,
+    write_spare_aof,
 };
 use crate::engines::redis::server::{NextStart, Server};
 use crate::engines::redis::{consumers, operations};
@@ -52,6 +53,7 @@ pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion<ExchangeDetai
     after.extend(check_keys(from, master, files.spare));
     let mut fence = vec![stop_writes(switchover)];
     fence.extend(files.in_pause);
+    fence.push(count_keys(to));
     if has_config_on_volume(request, from, master) {
         fence.push(configure_as_replica(from, candidate));
     }
