@@ -43,7 +43,7 @@ pub use configuration::{Places, separate_configurations};
 pub use fingerprint::Evidence;
 use fingerprint::Recognition;
 pub use first_login::FirstLogin;
-pub use operation::IdLookup;
+pub use operation::Lookup;
 pub(crate) use operation::Operations;
 pub use promotion::{
     AcceptedLoss, DataLoss, FailedPrimary, FailoverManager, HelperTask, MemberServer, OldPrimary,

@@ -21,7 +21,7 @@ pub(crate) struct Operations {
     /// work is done. Their commands may begin with assignments of variables.
     pub(crate) servers: &'static [(Definition, &'static str)],
     /// Returns the lookup that must precede an operation, if any.
-    pub(crate) id_lookup: fn(&Operation) -> Option<IdLookup>,
+    pub(crate) lookup: fn(&Operation) -> Option<Lookup>,
 }
 
 impl Operations {
@@ -31,15 +31,16 @@ impl Operations {
         cleanups: &[],
         slow: &[],
         servers: &[],
-        id_lookup: |_| None,
+        lookup: |_| None,
     };
 }
 
-/// How an operation gets the ID of a member that did not exist when the plan was made.
-pub struct IdLookup {
+/// How an operation gets what is not known when the plan is made: the ID of a new member, or the
+/// partitions that a broker has by then.
+pub struct Lookup {
     /// It runs in the same container, right before the operation.
     pub query: Operation,
-    /// Completes the operation with the output of the query, or returns why the ID is not there.
+    /// Completes the operation with the output of the query, or returns why it must wait.
     pub complete: fn(&Operation, &str) -> Result<Operation, String>,
 }
 

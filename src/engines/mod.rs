@@ -29,7 +29,7 @@ mod zookeeper;
 
 use crate::engine::operation::Definition;
 use crate::engine::removal::with_other_server;
-use crate::engine::{Engine, Evidence, IdLookup, Operations, data_directory};
+use crate::engine::{Engine, Evidence, Lookup, Operations, data_directory};
 use crate::model::{
     ContainerName, ContainerSpec, Pod, ProbeOutput, Recognised, Topology, Workload,
 };
@@ -249,8 +249,8 @@ pub fn is_slow(name: &str) -> bool {
 }
 
 /// Returns the lookup that must precede an operation, if any.
-pub fn id_lookup(operation: &Operation) -> Option<IdLookup> {
-    operations().find_map(|all| (all.id_lookup)(operation))
+pub fn lookup(operation: &Operation) -> Option<Lookup> {
+    operations().find_map(|all| (all.lookup)(operation))
 }
 
 #[cfg(test)]

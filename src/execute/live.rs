@@ -772,9 +772,9 @@ impl<'a> LiveCluster<'a> {
         operation: &Operation,
     ) -> Result<(), SendError> {
         let mut operation = operation.clone();
-        if let Some(lookup) = engines::id_lookup(&operation) {
-            let members = self.run(pod, container, &lookup.query).await?;
-            operation = (lookup.complete)(&operation, &members)
+        if let Some(lookup) = engines::lookup(&operation) {
+            let output = self.run(pod, container, &lookup.query).await?;
+            operation = (lookup.complete)(&operation, &output)
                 .map_err(|why| SendError::RetryLater(why.into()))?;
         }
 

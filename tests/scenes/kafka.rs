@@ -7,7 +7,7 @@ use crate::exec::{prints, sections};
 use crate::report::row;
 use crate::scene::Scene;
 
-const IMAGE: &str = "apache/kafka:4.1.0";
+pub(crate) const IMAGE: &str = "apache/kafka:4.1.0";
 
 /// A topic with five partitions on five brokers, with three replicas each.
 fn topics() -> String {
@@ -26,7 +26,7 @@ fn topics() -> String {
 }
 
 /// The controller quorum: ID, log end offset, lag, time of the last fetch in milliseconds, status.
-fn voters(of: &[(u32, u32, u32, u64, &str)]) -> String {
+pub(crate) fn voters(of: &[(u32, u32, u32, u64, &str)]) -> String {
     let head = "NodeId\tDirectoryId           \
                 \tLogEndOffset\tLag\tLastFetchTimestamp\tLastCaughtUpTimestamp\tStatus  \t";
     of.iter()
@@ -69,6 +69,7 @@ fn partitions_created_after_the_drain_are_not_deleted() {
     let scene = Scene::new("kafka", IMAGE, 4);
     let (mut is_drained, mut is_no_controller) = (false, false);
     scene.exec(move |_, call| match call.args()[..] {
+        ["describe", _] => prints("\tTopic: big\tPartition: 0\tLeader: 0\tReplicas: 3\tIsr: 3"),
         ["kafka"] => {
             let copies = if is_drained { "0,1,2" } else { "0,1,3" };
             let fresh = if is_no_controller {
@@ -161,7 +162,7 @@ fn brokers_with_throttles(scene: &Scene, mut is_throttled: bool) -> Arc<Mutex<Ve
     let changes = Arc::<Mutex<Vec<String>>>::default();
     let (received, mut copies) = (Arc::clone(&changes), "0,1,3");
     scene.exec(move |_, call| match call.args()[..] {
-        ["kafka"] => {
+        [action @ ("kafka" | "describe"), ..] => {
             let throttle = "leader.replication.throttled.replicas=0:0,0:1,0:3,\
                             follower.replication.throttled.replicas=0:2";
             let topics = format!(
@@ -169,6 +170,9 @@ fn brokers_with_throttles(scene: &Scene, mut is_throttled: bool) -> Arc<Mutex<Ve
                  \tTopic: big\tPartition: 0\tLeader: 0\tReplicas: {copies}\tIsr: {copies}",
                 if is_throttled { throttle } else { "" }
             );
+            if action == "describe" {
+                return prints(topics.replace('\n', "\u{1e}"));
+            }
             prints(sections([
                 ("topics", topics.as_str()),
                 ("id", &call.ordinal().to_string()),
@@ -179,7 +183,7 @@ fn brokers_with_throttles(scene: &Scene, mut is_throttled: bool) -> Arc<Mutex<Ve
                 [0, 1, 2].map(|id| (id, 100, 0, 5, if id == 0 { "Leader" } else { "Follower" }));
             prints(sections([("voters", voters(&all).as_str())]))
         }
-        ["reassign", _, plan, rate] => {
+        ["reassign", _, plan, rate, _] => {
             (is_throttled, copies) = (
                 true,
                 if plan.contains("[0,1,2]") {

@@ -147,6 +147,7 @@ mod tenant_journal;
 mod tenant_owner;
 mod tenant_quote;
 mod tenant_secrets;
+mod traffic;
 mod upgrades;
 mod vault;
 mod wal_archive;

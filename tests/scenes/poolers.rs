@@ -10,7 +10,7 @@ use crate::scene::Scene;
 use crate::tenant_secrets::add_pod;
 
 /// PostgreSQL beside a pod of an application, whose sidecar has this answer.
-fn with_sidecar(answer: String) -> Scene {
+pub(crate) fn with_sidecar(answer: String) -> Scene {
     let scene = postgres();
     let running = json!([{"name": "proxy", "ready": true, "state": {"running": {}}}]);
     scene.add(

@@ -9,12 +9,12 @@ use crate::recorded;
 use crate::report::row;
 use crate::scene::Scene;
 
-fn node(pod: &str) -> String {
+pub(crate) fn node(pod: &str) -> String {
     format!("rabbit@{pod}.mq")
 }
 
 /// The output of `rabbitmqctl cluster_status`, and the name of the node.
-fn status(own: &str, nodes: &[String], in_maintenance: &[String]) -> String {
+pub(crate) fn status(own: &str, nodes: &[String], in_maintenance: &[String]) -> String {
     let maintenance = |node: &String| {
         let word = if in_maintenance.contains(node) {
             "marked for maintenance"

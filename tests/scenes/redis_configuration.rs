@@ -23,7 +23,7 @@ fn redis(sections: &'static str, entries: &'static str) -> Scene {
     scene
 }
 
-fn answer(call: &Call, sections: &str, entries: &str) -> Option<Answer> {
+pub(crate) fn answer(call: &Call, sections: &str, entries: &str) -> Option<Answer> {
     let files = "== dir\ndir\n/data\n== dbfilename\ndbfilename\ndump.rdb\n";
     let mut state = recorded(&format!("redis/7.0.15/healthy-{}.txt", call.pod))
         .replace("10.102.131.9", "10.0.0.2")

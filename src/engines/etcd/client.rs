@@ -4,7 +4,7 @@ use super::status::{ListedMember, hex};
 use crate::engine::operation::Parameter::{self, Host, OneOf, Optional, Path, Text, Word};
 use crate::engine::operation::{Definition, operations};
 use crate::engine::script::{change_argv, console_argv, probe_argv};
-use crate::engine::{IdLookup, answer};
+use crate::engine::{Lookup, answer};
 use crate::model::{Answer, ContainerName, ContainerSpec, Pod, Probe, ProbeOutput, Workload};
 use crate::plan::Operation;
 
@@ -111,13 +111,13 @@ operations! {
         let url = format!("--peer-urls={}://{}", args[2], args[3]);
         argv(args[0], &["member", "add", args[1], "--learner", &url], change_script)
     };
-    /// The address of the peer URL; see [`id_lookup`].
+    /// The address of the peer URL; see [`lookup`].
     PROMOTE_LEARNER = "etcd.promote-learner" (CLIENT, Host)
         => |args| argv(args[0], &["member", "promote", args[1]], change_script);
-    /// The address of the peer URL; see [`id_lookup`].
+    /// The address of the peer URL; see [`lookup`].
     REMOVE_LEARNER = "etcd.remove-learner" (CLIENT, Host)
         => |args| argv(args[0], &["member", "remove", args[1]], change_script);
-    /// The old and the new pod of the only member; [`id_lookup`] makes them its ID and its new URL.
+    /// The old and the new pod of the only member; [`lookup`] makes them its ID and its new URL.
     UPDATE_PEER_URL = "etcd.update-peer-url" (CLIENT, Word, Text) => |args| {
         argv(
             args[0],
@@ -223,18 +223,18 @@ fn peer_variable(option: &str) -> Option<String> {
 
 /// The ID of a learner does not exist when the plan is made, so the plan has its address, and the
 /// image may have no shell to look it up.
-pub(super) fn id_lookup(operation: &Operation) -> Option<IdLookup> {
+pub(super) fn lookup(operation: &Operation) -> Option<Lookup> {
     let client = operation.arguments.first()?;
     let query = LIST_MEMBERS.with(&[client]);
     if operation.name == UPDATE_PEER_URL.name {
-        return Some(IdLookup {
+        return Some(Lookup {
             query,
             complete: with_new_url,
         });
     }
     let is_on_learner =
         [PROMOTE_LEARNER.name, REMOVE_LEARNER.name].contains(&operation.name.as_str());
-    is_on_learner.then_some(IdLookup {
+    is_on_learner.then_some(Lookup {
         query,
         complete: with_member_id,
     })

@@ -62,7 +62,7 @@ pub(super) const ENGINE: Engine = Engine {
     console: client::console,
     quorum_ports: &[2380],
     operations: Operations {
-        id_lookup: client::id_lookup,
+        lookup: client::lookup,
         servers: client::SERVERS,
         ..client::OPERATIONS
     },

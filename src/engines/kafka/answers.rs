@@ -218,7 +218,7 @@ fn ids(text: &str) -> Option<Vec<u32>> {
 }
 
 /// Parses the output: one line per topic, followed by one line per partition.
-fn partitions(text: &str) -> Result<Vec<Partition<'_>>, String> {
+pub(super) fn partitions(text: &str) -> Result<Vec<Partition<'_>>, String> {
     let (mut min_in_sync, mut is_throttled) = (1, false);
     let mut found = Vec::new();
     for line in text.lines().filter(|line| !line.trim().is_empty()) {

@@ -14,11 +14,17 @@ write_plan() {
   printf '{"partitions":[%s],"version":1}' "${partitions%,}" >"$plan"
 }
 case $action in
+describe)
+  attempt tool kafka-topics --describe
+  # A result is one line.
+  ok "$(printf '%s\n' "$output" | sed -n '/Topic: /p' | tr '\n' '\036')"
+  ;;
 reassign)
-  reassignment=$3 throttle=${4-}
+  reassignment=$3 throttle=$4 afterwards=$5
   write_plan "$reassignment"
   if [ -z "$partitions" ]; then ok; fi
   attempt tool kafka-reassign-partitions --reassignment-json-file "$plan" --additional --execute ${throttle:+--throttle "$throttle"}
+  if [ "$afterwards" = repeat ]; then again "its last partitions are being reassigned"; fi
   ;;
 remove-throttle)
   reassignment=$3

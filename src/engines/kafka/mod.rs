@@ -66,6 +66,7 @@ pub(super) const ENGINE: Engine = Engine {
     role_probes: &[answers::TOPICS, answers::VOTERS],
     operations: Operations {
         pipes: &[(removal::NO_INPUT, removal::ADD_CONTROLLER)],
+        lookup: removal::lookup,
         ..removal::OPERATIONS
     },
     fixed_settings: FixedSettings::JVM,

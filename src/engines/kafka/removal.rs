@@ -5,19 +5,19 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::answers::{Partition, ProbedPod, ProbedPods, Voter, read_pods, running_brokers};
+use super::answers::{self, Partition, ProbedPod, ProbedPods, Voter, read_pods, running_brokers};
 use super::assignment::{self, Racks, count_racks};
 use super::topology::{controllers, in_sync};
 use crate::engine::condition::{Condition, WithId};
-use crate::engine::operation::Parameter::{Json, Number, Word};
+use crate::engine::operation::Parameter::{self, Json, Number, OneOf, Optional, Text, Word};
 use crate::engine::operation::operations;
 use crate::engine::removal::{ClusterAdmin, holds_if, none_remaining, observed_undo, one_per_run};
 use crate::engine::script::change_argv;
 use crate::engine::shortage::check_remaining_voters;
-use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
+use crate::engine::{Lookup, ProbeAnswers, Removal, RemovalRequest};
 use crate::model::{Known, Objection, Part, Rule, Verdict};
 use crate::phrase::{bytes, count, few};
-use crate::plan::{AppliedWhen, Check, Effect, Step, Timeout, Undo, When};
+use crate::plan::{AppliedWhen, Check, Effect, Operation, Step, Timeout, Undo, When};
 
 /// Moving large partitions takes hours.
 const DRAIN_TIMEOUT: Timeout = Timeout::seconds(24 * 60 * 60);
@@ -34,11 +34,17 @@ const SCRIPT: &str = concat!(
     include_str!("change.sh")
 );
 
+const AFTERWARDS: Parameter = OneOf(&["end", "repeat"]);
+
 operations! {
-    REASSIGN = "kafka.reassign" (Number, Json)
-        => |args| change_argv(SCRIPT, &["reassign", args[0], args[1]]);
-    REASSIGN_THROTTLED = "kafka.reassign-throttled" (Number, Json, Number)
-        => |args| change_argv(SCRIPT, &["reassign", args[0], args[1], args[2]]);
+    /// The broker, the throttle, whether to repeat this until the broker is empty, and the other
+    /// brokers with their racks. It only lists the partitions: [`lookup`] makes a `REASSIGN` of it.
+    DRAIN = "kafka.drain" (Number, Optional(&Number), AFTERWARDS) [Number, Optional(&Text)]
+        => |args| change_argv(SCRIPT, &["describe", args[0]]);
+    REASSIGN = "kafka.reassign" (Number, Json, Optional(&Number), AFTERWARDS)
+        => |args| change_argv(SCRIPT, &[&["reassign"], args].concat());
+    /// It only lists the partitions: [`lookup`] makes a `REMOVE_THROTTLE` of it.
+    UNTHROTTLE = "kafka.unthrottle" (Number) => |args| change_argv(SCRIPT, &["describe", args[0]]);
     REMOVE_THROTTLE = "kafka.remove-throttle" (Number, Json)
         => |args| change_argv(SCRIPT, &["remove-throttle", args[0], args[1]]);
     REMOVE_CONTROLLER = "kafka.remove-controller" (Number, Word)
@@ -179,36 +185,27 @@ fn drain(
             Vec::new()
         });
     objections.extend(fewer_racks(&moved, &racks));
-    let mut before = Vec::new();
-    if !moved.is_empty() {
-        let to = assignment::json(
-            moved
-                .iter()
-                .map(|(partition, replicas)| (*partition, replicas.as_slice())),
-        );
-        let original = assignment::json(
-            moved
-                .iter()
-                .map(|(partition, _)| (*partition, partition.replicas.as_slice())),
-        );
-        objections.extend((to.len() > MAX_PLAN_BYTES).then(|| too_many_partitions(moved.len())));
-        let removed = probed_pods
+    objections.extend(request.throttle.and_then(|_| already_throttled(partitions)));
+    let original = assignment::json(
+        moved
             .iter()
-            .filter(|probed| !request.remains(probed.pod) && probed.partitions().is_some());
-        objections.extend((removed.count() > 1).then(one_per_run));
-        objections.extend(request.throttle.and_then(|_| already_throttled(partitions)));
-        let reassign = request.when_safe(reassign(
-            admin,
-            request.throttle,
-            moved.len(),
-            &to,
-            &original,
-        ));
-        before = if request.throttle.is_some() {
-            with_throttle_removal(admin, reassign, &original)
-        } else {
-            vec![reassign]
-        };
+            .map(|(partition, _)| (*partition, partition.replicas.as_slice())),
+    );
+    if original.len() > MAX_PLAN_BYTES {
+        objections.push(too_many_partitions(moved.len()));
+    }
+    let removed = probed_pods
+        .iter()
+        .filter(|probed| !request.remains(probed.pod) && probed.partitions().is_some());
+    if !moved.is_empty() && removed.count() > 1 {
+        objections.push(one_per_run());
+    }
+
+    // Even a broker that is empty now may have partitions when the steps run.
+    let [first, late] = reassign(admin, request.throttle, &targets, &racks, &original);
+    let mut before = vec![request.when_safe(first), late];
+    if request.throttle.is_some() {
+        before = with_throttle_removal(admin, before);
     }
     Removal {
         objections,
@@ -344,46 +341,155 @@ fn is_in_sync(admin: &ClusterAdmin<'_>) -> Check {
     admin.check(BrokerState::InSync, "is in sync for all its partitions")
 }
 
-/// Moves the broker's partitions to the remaining brokers.
+/// Moves the broker's partitions to the `targets`. That can take hours, in which Kafka places new
+/// topics on this broker too, so a second step moves those. The undo restores the `original`
+/// assignment.
 fn reassign(
     admin: &ClusterAdmin<'_>,
     throttle: Option<u64>,
-    number: usize,
-    to: &str,
+    targets: &[u32],
+    racks: &Racks<'_>,
     original: &str,
-) -> Step {
-    let (name, partitions) = (admin.name, count(number, "partition"));
-    let move_to = |plan: &str, description: String| match throttle {
-        Some(rate) => {
-            let description = format!("{description}, throttled to {}/s", bytes(rate));
-            admin.via.poll(
-                description,
-                admin.operation(&REASSIGN_THROTTLED, &[plan, &rate.to_string()]),
-            )
-        }
-        None => admin
-            .via
-            .poll(description, admin.operation(&REASSIGN, &[plan])),
+) -> [Step; 2] {
+    let name = admin.name;
+    let (rate, limit) = match throttle {
+        Some(rate) => (
+            rate.to_string(),
+            format!(", throttled to {}/s", bytes(rate)),
+        ),
+        None => (String::new(), String::new()),
     };
-    let move_back = move_to(original, format!("move {partitions} back to {name}"));
-    let undo = Undo::by(move_back, AppliedWhen::Idempotent, vec![is_in_sync(admin)]);
-    let effect = move_to(
-        to,
-        format!("move {partitions} of {name} to other brokers (kafka-reassign-partitions)"),
+    let drain = |afterwards: &str| {
+        let mut operation = admin.operation(&DRAIN, &[&rate, afterwards]);
+        for target in targets {
+            let rack = racks.get(target).copied().unwrap_or_default();
+            operation
+                .arguments
+                .extend([target.to_string(), rack.to_owned()]);
+        }
+        operation
+    };
+
+    let move_away = admin.via.poll(
+        format!(
+            "move the partitions of {name} to other brokers (kafka-reassign-partitions){limit}"
+        ),
+        drain("end"),
     );
-    Step::observed(effect, is_empty(admin), undo, DRAIN_TIMEOUT)
+    let move_back = admin.via.poll(
+        format!("move the partitions back to {name}{limit}"),
+        admin.operation(&REASSIGN, &[original, &rate, "end"]),
+    );
+    let undo = Undo::by(move_back, AppliedWhen::Idempotent, vec![is_in_sync(admin)]);
+    let first = Step {
+        ensures: vec![admin.check(BrokerState::Settled, "has no partition that is moving")],
+        when: When::UnlessApplied,
+        ..Step::observed(move_away, is_empty(admin), undo, DRAIN_TIMEOUT)
+    };
+
+    let move_late = admin.via.poll(
+        format!("move any partitions that were created on {name} meanwhile"),
+        drain("repeat"),
+    );
+    let undo = Undo::not_needed("new partitions may be on any broker");
+    let late = Step {
+        when: When::UnlessApplied,
+        ..Step::observed(move_late, is_empty(admin), undo, DRAIN_TIMEOUT)
+    };
+    [first, late]
+}
+
+/// Clients create and delete topics at any time, so a step lists the partitions when it runs.
+pub(super) fn lookup(operation: &Operation) -> Option<Lookup> {
+    let complete = match operation.name.as_str() {
+        name if name == DRAIN.name => with_assignment,
+        name if name == UNTHROTTLE.name => with_throttled_topics,
+        _ => return None,
+    };
+    Some(Lookup {
+        query: operation.clone(),
+        complete,
+    })
+}
+
+/// Restores the lines of the output of `describe` in `change.sh`.
+fn lines_of(output: &str) -> String {
+    output.replace('\u{1e}', "\n")
+}
+
+fn with_assignment(drain: &Operation, output: &str) -> Result<Operation, String> {
+    let parse = |id: &String| id.parse::<u32>().map_err(|_| "invalid broker ID");
+    let [broker, rate, afterwards, remaining @ ..] = &drain.arguments[..] else {
+        return Err("too few arguments".to_owned());
+    };
+    let id = parse(broker)?;
+    let mut targets = Vec::new();
+    let mut racks = Racks::new();
+    for [target, rack] in remaining.as_chunks().0 {
+        targets.push(parse(target)?);
+        if !rack.is_empty() {
+            racks.insert(parse(target)?, rack);
+        }
+    }
+
+    // A partition that is moving lists both its old and its new replicas.
+    let text = lines_of(output);
+    let partitions = answers::partitions(&text)?;
+    let moving = count_moving(&partitions, id);
+    if moving > 0 {
+        return Err(format!(
+            "{} still being reassigned",
+            count(moving, "partition")
+        ));
+    }
+
+    let moved = assignment::drain_broker(id, &targets, &racks, &partitions)
+        .map_err(|unmovable| too_few_brokers(&unmovable, targets.len()).reason)?;
+    let json = assignment::json(
+        moved
+            .iter()
+            .map(|(partition, replicas)| (*partition, replicas.as_slice())),
+    );
+    Ok(REASSIGN.with(&[broker, &json, rate, afterwards]))
+}
+
+/// The tool removes the throttles of all brokers, and of the topics that it is given: at least one.
+fn with_throttled_topics(unthrottle: &Operation, output: &str) -> Result<Operation, String> {
+    let broker = unthrottle.arguments.first().ok_or("too few arguments")?;
+    let text = lines_of(output);
+    let mut partitions = answers::partitions(&text)?;
+    if partitions.iter().any(|partition| partition.is_throttled) {
+        partitions.retain(|partition| partition.is_throttled);
+    } else {
+        partitions.truncate(1);
+    }
+    if partitions.iter().any(|partition| partition.is_reassigning) {
+        return Err("partitions are still being reassigned".to_owned());
+    }
+    partitions.dedup_by_key(|partition| partition.topic);
+    let json = assignment::json(
+        partitions
+            .iter()
+            .map(|partition| (partition, partition.replicas.as_slice())),
+    );
+    Ok(REMOVE_THROTTLE.with(&[broker, &json]))
+}
+
+fn count_moving(partitions: &[Partition<'_>], id: u32) -> usize {
+    let own = partitions.iter().filter(|partition| partition.is_on(id));
+    own.filter(|partition| partition.is_reassigning).count()
 }
 
 /// A throttle outlasts its reassignment, and slows down every replica that falls behind. It is
 /// removed after the reassignment, and by the undo of a step before it, because the partitions move
 /// back with the throttle, too.
-fn with_throttle_removal(admin: &ClusterAdmin<'_>, reassign: Step, plan: &str) -> Vec<Step> {
+fn with_throttle_removal(admin: &ClusterAdmin<'_>, reassignment: Vec<Step>) -> Vec<Step> {
     let unthrottled =
         WithId::new(&admin.id, BrokerState::Unthrottled).of(admin.name, "no topic is throttled");
     let description = "remove the replication throttle (kafka-reassign-partitions --verify)";
     let remove = admin
         .via
-        .poll(description, admin.operation(&REMOVE_THROTTLE, &[plan]));
+        .poll(description, admin.operation(&UNTHROTTLE, &[]));
     let step = |effect, undo| Step {
         ensures: vec![unthrottled.clone()],
         ..Step::idempotent(effect, undo, TIMEOUT)
@@ -391,23 +497,16 @@ fn with_throttle_removal(admin: &ClusterAdmin<'_>, reassign: Step, plan: &str) -
     let check = Effect::Wait {
         description: "check that no replication throttle is set".to_owned(),
     };
-    vec![
-        step(
-            check,
-            Undo::by(
-                remove.clone(),
-                AppliedWhen::Idempotent,
-                vec![unthrottled.clone()],
-            ),
-        ),
-        reassign,
-        step(
-            remove,
-            Undo::NotNeeded {
-                why: "the throttle is only needed while partitions move".to_owned(),
-            },
-        ),
-    ]
+    let undo = Undo::by(
+        remove.clone(),
+        AppliedWhen::Idempotent,
+        vec![unthrottled.clone()],
+    );
+    let mut steps = vec![step(check, undo)];
+    steps.extend(reassignment);
+    let undo = Undo::not_needed("the throttle is only needed while partitions move");
+    steps.push(step(remove, undo));
+    steps
 }
 
 /// Removes the server from the controller quorum. Only the server itself can add itself again, by
@@ -492,6 +591,7 @@ fn unregister(admin: &ClusterAdmin<'_>) -> Step {
 #[serde(tag = "code", rename_all = "kebab-case")]
 pub(super) enum BrokerState {
     Empty,
+    Settled,
     InSync,
     Unthrottled,
     NotVoter,
@@ -516,6 +616,13 @@ impl Condition for WithId<BrokerState> {
                 let left = partitions.iter().filter(|one| one.is_on(id)).count();
                 none_remaining(left, "partition", &format!("still on {pod}"))
                     .and(holds_if(moving == 0, why))
+            }),
+            BrokerState::Settled => partitions.map(|partitions| {
+                none_remaining(
+                    count_moving(partitions, id),
+                    "partition",
+                    &format!("still on {pod}"),
+                )
             }),
             BrokerState::InSync => partitions.map(|partitions| {
                 let own = partitions.iter().filter(|one| one.is_on(id));

@@ -178,23 +178,24 @@ fn partitions_move_to_the_broker_with_the_fewest_and_undo_moves_them_back() {
         partition("o", 1, "[3,1]"),
         partition("r1", 1, "[3]"),
     ]);
-    assert_eq!(argv(&removal.before[0].effect), ["reassign", "3", &to]);
+    let drain = completed(&removal.before[0].effect, &dynamic_quorum());
+    assert_eq!(drain.arguments, ["3", &to, "", "end"]);
     let Undo::Reverse(undo) = &removal.before[0].undo else {
         panic!("a reversible step")
     };
-    assert_eq!(argv(&undo.effect), ["reassign", "3", &reversal]);
+    assert_eq!(argv(&undo.effect), ["reassign", "3", &reversal, "", "end"]);
     assert_eq!(
-        argv(&removal.before[1].effect),
+        argv(&removal.before[2].effect),
         ["remove-controller", "3", "JEXY6aqzQY-32P5TStzaFg"]
     );
-    let Undo::Reverse(undo) = &removal.before[1].undo else {
+    let Undo::Reverse(undo) = &removal.before[2].undo else {
         panic!("a reversible step")
     };
     assert_eq!(argv(&undo.effect), ["add-controller", "3"]);
     // It may have joined again by itself while its pod was running.
     assert_eq!(
         argv(&removal.after[0].effect),
-        argv(&removal.before[1].effect)
+        argv(&removal.before[2].effect)
     );
     assert_eq!(removal.after[0].when, When::UnlessApplied);
     assert_eq!(argv(&removal.after[1].effect), ["unregister", "3"]);
@@ -257,8 +258,8 @@ fn a_controller_that_cannot_be_listed_does_not_count_as_removed() {
         "kafka-2",
         &["kafka-0", "kafka-1"],
     );
-    let Effect::Poll { operation, .. } = &removal.before[1].effect else {
-        panic!("{}", removal.before[1].effect)
+    let Effect::Poll { operation, .. } = &removal.before[2].effect else {
+        panic!("{}", removal.before[2].effect)
     };
     let argv = crate::engines::argv(operation).unwrap();
     let remove = |list: &str| {
@@ -292,10 +293,8 @@ fn deleted_topics_are_left_out_of_a_reassignment() {
         "kafka-2",
         &["kafka-0", "kafka-1"],
     );
-    let Effect::Poll { operation, .. } = &removal.before[0].effect else {
-        panic!("{}", removal.before[0].effect)
-    };
-    let argv = crate::engines::argv(operation).unwrap();
+    let operation = completed(&removal.before[0].effect, &dynamic_quorum());
+    let argv = crate::engines::argv(&operation).unwrap();
     let reassign = |list: &str| {
         let print_plan = r#"echo "Error: $(cat "$3")"; exit 1"#;
         run(
@@ -365,6 +364,23 @@ fn servers(sections: [&str; 4]) -> (Vec<Pod>, Vec<ProbeOutput>) {
     (pods, outputs)
 }
 
+/// The command that a step runs after it has listed the same partitions as the first broker.
+fn completed(effect: &Effect, outputs: &[ProbeOutput]) -> crate::plan::Operation {
+    let Effect::Poll { operation, .. } = effect else {
+        panic!("{effect}")
+    };
+    let first = outputs.iter().find(|output| output.id == "kafka").unwrap();
+    let crate::model::Answer::Ended { stdout, .. } = &first.answer else {
+        panic!("{first:?}")
+    };
+    let lines: Vec<&str> = stdout
+        .lines()
+        .filter(|line| line.contains("Topic: "))
+        .collect();
+    let lookup = crate::engines::lookup(operation).unwrap();
+    (lookup.complete)(operation, &lines.join("\u{1e}")).unwrap()
+}
+
 const CONTROLLER: &str = "# roles\ncontroller\n";
 
 /// The objections against removing broker 3, and the new replicas of its partition.
@@ -377,9 +393,7 @@ fn reassignment(sections: [&str; 4]) -> (Vec<String>, String) {
         "kafka-3",
         &["kafka-0", "kafka-1", "kafka-2"],
     );
-    let Effect::Poll { operation, .. } = &removal.before[0].effect else {
-        panic!("{}", removal.before[0].effect)
-    };
+    let operation = completed(&removal.before[0].effect, &outputs);
     let plan: serde_json::Value = serde_json::from_str(&operation.arguments[1]).unwrap();
     (
         objection_texts(&removal),

@@ -7,15 +7,23 @@ expect_no_output() {
   output=$("$@") || exit_on_error $? "$output"
   if [ -n "$output" ]; then exit_on_error 1 "$output"; fi
 }
-# Changes the replicas of streams, given as pairs of virtual host and name.
-streams() {
-  change=$1
-  shift
+# Adds a replica to each stream that still exists. They are given as pairs of virtual host and name.
+add_to_streams() {
   while [ $# -gt 1 ]; do
     vhost=$1 stream=$2
-    attempt rabbitmq-streams -q "$change" --vhost "$vhost" "$stream" "$node"
+    output=$(rabbitmq-streams -q add_replica --vhost "$vhost" "$stream" "$node" 2>&1) || case $output in
+      *not_found* | *'not found'*) ;;
+      *) exit_on_error $? "$output" ;;
+    esac
     shift 2
   done
+}
+# Like `rabbitmq-streams delete_replica`, for all streams that the node has now. A client may delete one meanwhile.
+shrink_streams() {
+  attempt rabbitmqctl -q eval "[case rabbit_stream_queue:delete_replica(V, Name, '$node') of ok -> ok; {error, not_found} -> ok end
+    || V <- rabbit_vhost:list_names(),
+       I <- rabbit_amqqueue:info_all(V, [name, type, members]), #{type := stream, name := {resource, _, _, Name}, members := Members} <- [maps:from_list(I)],
+       lists:member('$node', Members)]."
 }
 # Removes the node from the cluster, with any queue replicas that it still has.
 forget() {
@@ -35,14 +43,14 @@ delete_stale_coordinator() {
 case $action in
 shrink)
   expect_no_output rabbitmq-queues -q shrink "$node" --errors-only
-  streams delete_replica "$@"
+  shrink_streams
   ;;
 grow)
   vhost_pattern=$1 queue_pattern=$2
   shift 2
   expect_no_output rabbitmq-queues -q grow "$node" all --vhost-pattern "$vhost_pattern" --queue-pattern "$queue_pattern" --errors-only
   if [ $# -gt 0 ]; then delete_stale_coordinator; fi
-  streams add_replica "$@"
+  add_to_streams "$@"
   ;;
 drain | revive) attempt rabbitmq-upgrade -q -n "$node" "$action" ;;
 leave)

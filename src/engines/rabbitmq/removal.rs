@@ -30,10 +30,9 @@ const TIMEOUT: Timeout = Timeout::seconds(10 * 60);
 const SCRIPT: &str = concat!(include_str!("client.sh"), include_str!("change.sh"));
 
 operations! {
-    /// The node, and its streams as pairs of virtual host and name.
-    SHRINK = "rabbitmq.shrink" (NodeName) [Text, Text]
-        => |args| change_argv(SCRIPT, &[&["shrink"], args].concat());
-    /// The node, patterns for the virtual hosts and names of quorum queues, and streams.
+    SHRINK = "rabbitmq.shrink" (NodeName) => |args| change_argv(SCRIPT, &["shrink", args[0]]);
+    /// The node, patterns for the virtual hosts and names of quorum queues, and streams as pairs of
+    /// virtual host and name.
     GROW = "rabbitmq.grow" (NodeName, Text, Text) [Text, Text]
         => |args| change_argv(SCRIPT, &[&["grow"], args].concat());
     NODE = "rabbitmq.node" (NodeName, OneOf(&["drain", "revive", "leave", "join", "forget"]))
@@ -318,7 +317,7 @@ fn shrink(admin: &ClusterAdmin<'_>, queues: &[Queue]) -> Step {
         vec![is_serving(admin)],
     );
     Step::observed(
-        run(admin, &SHRINK, &streams, description),
+        run(admin, &SHRINK, &[], description),
         is_empty(admin),
         undo,
         REPLICATION_TIMEOUT,

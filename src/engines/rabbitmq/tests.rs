@@ -166,7 +166,7 @@ fn queue_replicas_are_removed_before_maintenance_mode_stops_them() {
     assert_eq!(
         commands,
         [
-            ("mq-0", format!("shrink {node} / log")),
+            ("mq-0", format!("shrink {node}")),
             ("mq-0", format!("drain {node}")),
             ("mq-0", format!("leave {node}")),
             ("mq-0", format!("forget {node}")),
