@@ -11,7 +11,7 @@ use super::server::Server;
 use crate::engine::{
     AdditionRequest, HelperTask, MemberServer, ProbeAnswers, Rebuild, RebuildRequest,
 };
-use crate::model::{Authority, Objection, Rule};
+use crate::model::{Authority, Objection, PodName, Rule};
 use crate::phrase::Quote;
 use crate::plan::{AppliedWhen, Operation, Process, Step, Timeout, Undo};
 
@@ -200,10 +200,22 @@ fn clone(
             .filter(|(_, server)| server.channels.len() == 1)
             .map(|(member, _)| member)
     };
+    // A failover has saved them for the former primary. The last member that returns deletes them.
+    let absent: Vec<PodName> = request
+        .workload
+        .ordinals()
+        .map(|ordinal| request.workload.pod_name(ordinal))
+        .filter(|pod| !responding().any(|(member, _)| member.name() == *pod))
+        .collect();
     let (before, credentials, last) = match (
         replicas().find(|member| member.name() != *name),
         replicas().next(),
     ) {
+        (Some(other), _) if absent == [name.clone()] => (
+            None,
+            steps::credentials(other),
+            Some(steps::delete_saved_credentials(primary)),
+        ),
         (Some(other), _) => (None, steps::credentials(other), None),
         (None, own) => (
             own.map(|own| steps::save_credentials(own, primary, name.as_str())),
