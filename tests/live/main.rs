@@ -76,6 +76,7 @@ mod scale_down;
 mod sequences;
 mod soak;
 mod storage;
+mod thought;
 mod troubles;
 mod troubles_clients;
 mod troubles_data;

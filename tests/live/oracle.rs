@@ -54,6 +54,14 @@ fn differences_of_postgresql_and_of_objects_are_found() {
     namespace.kubectl(&["label", "pvc/data-db-1", "team-"]).ok();
     namespace.record("password=not-a-secret");
 
+    // `sleep` never collects the child that it inherits from its shell.
+    let zombie = "(sleep 0.5 & exec sleep 3600) >/dev/null 2>&1 &";
+    namespace.exec("db-1", &["sh", "-c", zombie]).ok();
+    namespace.exec_beside_traffic(&["tail", "/dev/zero"]);
+    namespace
+        .exec("db-1", &["sh", "-c", "touch $PGDATA/kubectl-stateful.left"])
+        .ok();
+
     assert_finds(
         &oracle,
         &[
@@ -68,6 +76,9 @@ fn differences_of_postgresql_and_of_objects_are_found() {
             (Topic::Archive, "restore"),
             (Topic::Object, "pvc/data-db-1"),
             (Topic::Object, "service/db-rw"),
+            (Topic::Zombie, "sleep in db-1"),
+            (Topic::OomKill, "dmesg"),
+            (Topic::File, "kubectl-stateful.left"),
             (Topic::Secret, "screen"),
         ],
     );

@@ -5,7 +5,8 @@ use serde_json::Value;
 use crate::permissions::the_documented_roles_are_sufficient_for_scale_down_and_undo;
 use crate::postgres::{cascade, start, streams};
 use crate::support::{
-    Namespace, codes, eventually, finding, print_screen, proves, row, run_suggestion, short,
+    Clients, Namespace, codes, eventually, finding, print_screen, proves, row, run_suggestion,
+    short,
 };
 
 /// Removes the fields that differ between two equal plans: the notes list current sessions.
@@ -34,6 +35,7 @@ fn slots(namespace: &Namespace) -> String {
 fn scale_down_of_postgresql_keeps_every_row_and_can_be_undone() {
     let namespace = Namespace::new("down-pg");
     start(&namespace);
+    namespace.start_traffic(Clients::Bench("postgres"), "db-rw", "db-0", "");
     a_plan_is_shown_applied_and_undone(&namespace);
     the_documented_roles_are_sufficient_for_scale_down_and_undo(&namespace);
     the_slots_of_a_cascading_standby_are_dropped(&namespace);

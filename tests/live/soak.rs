@@ -9,8 +9,8 @@ use fastrand::Rng;
 use crate::early_route::with_slow_probe;
 use crate::exchange;
 use crate::support::{
-    Database, Dialect, Difference, Engine, Job, MARIADB, MYSQL, Oracle, POSTGRES, REDIS, Running,
-    Topic, eventually, proves, with_archive, workload,
+    Database, Dialect, Difference, Engine, Job, MARIADB, MYSQL, Oracle, PLAN_HAS_CHANGED, POSTGRES,
+    REDIS, Running, Topic, eventually, proves, with_archive, workload,
 };
 
 const JOBS_PER_SEED: usize = 5;
@@ -263,7 +263,26 @@ impl Soak<'_> {
         let ended = running.end();
         drop(policy);
         println!("  exit code {}", ended.code);
+        // A fault follows the first step, so only traffic can have changed the plan.
+        assert!(!ended.stderr.contains(PLAN_HAS_CHANGED), "{}", ended.stderr);
         namespace.record(&ended.stderr);
+    }
+
+    /// A job may leave something that only the next start of a server finds. The plugin would
+    /// prepare that start, so kubectl deletes the pods.
+    fn restart_every_member(&self, primary: &str) {
+        let after = "a restart of every member";
+        for ordinal in (0..3).rev() {
+            self.db.namespace.recreate(&[&self.db.pod(ordinal)]);
+        }
+        assert_eq!(self.db.assert_healthy(after), primary);
+
+        let mut unannounced = self.oracle.judge(Job::Planned).unannounced;
+        for ordinal in 0..3 {
+            let fault = Fault::Evict(ordinal);
+            unannounced.retain(|difference| !self.is_caused_by(fault, [primary; 2], difference));
+        }
+        assert!(unannounced.is_empty(), "{after}: {unannounced:#?}");
     }
 
     /// Asks the oracle, and prepares the next job. Returns the primary.
@@ -349,6 +368,7 @@ fn soak(offset: u64) {
         primary = soak.job(&primary);
         proves(format!("job {number} of seed {seed}"));
     }
+    soak.restart_every_member(&primary);
 }
 
 // One test for each cluster of `tests/live/run`.

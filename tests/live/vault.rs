@@ -17,7 +17,7 @@ fn active(namespace: &Namespace) -> String {
     active["pod"].as_str().expect("a pod").to_owned()
 }
 
-fn start() -> Namespace {
+pub(crate) fn start() -> Namespace {
     load_image("vault:2");
     let namespace = Namespace::new("vault");
     namespace.apply(&workload("vault"));

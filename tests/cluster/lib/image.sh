@@ -5,9 +5,9 @@
 #   rootfs      a function that writes the root file system, a tar archive, to the file $1
 
 IMAGES=$CACHE/images
-IMAGES_ALL=(busybox:1 pause:1 postgres:15 postgres:17 patroni:4 cassandra:5 opensearch:2 mysql:9 mariadb:10.11 redis:7 redis:valkey-8 etcd:3 zookeeper:3 nats:2 rabbitmq:4 kafka:3)
+IMAGES_ALL=(busybox:1 pause:1 traffic:bench postgres:15 postgres:17 patroni:4 cassandra:5 opensearch:2 mysql:9 mariadb:10.11 redis:7 redis:valkey-8 etcd:3 zookeeper:3 nats:2 rabbitmq:4 kafka:3)
 # Used by benchmarks or by one test: built when needed. One that is loaded into a running cluster takes its space on each node.
-IMAGES_MORE=(repmgr:5 pgbouncer:1 mysql-conda:5.7 mysql-conda:8.0 mysql-conda:8.4 mongodb:8.0 mongodb:4.2 vault:2 minio:2025
+IMAGES_MORE=(traffic:drivers repmgr:5 pgbouncer:1 mysql-conda:5.7 mysql-conda:8.0 mysql-conda:8.4 mongodb:8.0 mongodb:4.2 vault:2 minio:2025
   postgres:18 redis:8 mariadb:11.8 etcd:3.5 kafka:4 rabbitmq:4.3 elasticsearch:8)
 
 # The files of other images that a recipe uses.

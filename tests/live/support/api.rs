@@ -74,23 +74,38 @@ impl Namespace {
 
     /// Runs a command in the only container of a pod.
     pub(crate) fn exec(&self, pod: &str, argv: &[&str]) -> CommandResult {
-        self.exec_with(pod, &AttachParams::default(), argv)
+        exec_result(&self.name, pod, &AttachParams::default(), argv)
     }
 
     /// Runs a command in one container of a pod.
     pub(crate) fn exec_in(&self, pod: &str, container: &str, argv: &[&str]) -> CommandResult {
-        self.exec_with(pod, &AttachParams::default().container(container), argv)
+        exec_result(
+            &self.name,
+            pod,
+            &AttachParams::default().container(container),
+            argv,
+        )
     }
+}
 
-    /// As with kubectl, a command that cannot be started has the exit code 1.
-    fn exec_with(&self, pod: &str, parameters: &AttachParams, argv: &[&str]) -> CommandResult {
-        let result = RUNTIME.block_on(exec(&self.name, pod, parameters, argv));
-        result.unwrap_or_else(|error| CommandResult {
-            code: 1,
-            stdout: String::new(),
-            stderr: error.to_string(),
-        })
-    }
+/// Like [`Namespace::exec`], in any namespace.
+pub(super) fn exec_in_namespace(namespace: &str, pod: &str, argv: &[&str]) -> CommandResult {
+    exec_result(namespace, pod, &AttachParams::default(), argv)
+}
+
+/// As with kubectl, a command that cannot be started has the exit code 1.
+fn exec_result(
+    namespace: &str,
+    pod: &str,
+    parameters: &AttachParams,
+    argv: &[&str],
+) -> CommandResult {
+    let result = RUNTIME.block_on(exec(namespace, pod, parameters, argv));
+    result.unwrap_or_else(|error| CommandResult {
+        code: 1,
+        stdout: String::new(),
+        stderr: error.to_string(),
+    })
 }
 
 #[track_caller]

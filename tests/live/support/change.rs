@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
+use super::traffic::Traffic;
 use super::{
     CommandResult, Namespace, WAIT_TIMEOUT, eventually, log, print_screen, run, spawn, truncate,
 };
@@ -17,6 +18,8 @@ pub(crate) struct Running {
     child: Child,
     output: Arc<Mutex<String>>,
     listeners: Vec<JoinHandle<()>>,
+    /// The clients that work during its question.
+    traffic: Option<Traffic>,
 }
 
 impl Running {
@@ -51,12 +54,14 @@ impl Running {
             arguments.join(" "),
             namespace.name
         );
-        Self::spawn(
+        let mut running = Self::spawn(
             namespace
                 .program("script")
                 .args(["-qefc", &line, "/dev/null"])
                 .stdin(Stdio::piped()),
-        )
+        );
+        running.traffic = namespace.traffic_during(arguments);
+        running
     }
 
     fn spawn(command: &mut Command) -> Self {
@@ -71,6 +76,7 @@ impl Running {
             child,
             output,
             listeners,
+            traffic: None,
         }
     }
 
@@ -143,9 +149,16 @@ impl Running {
     }
 
     /// Takes the default of a menu, waits for the question, and types `y` or the word that it asks
-    /// for.
+    /// for. Any traffic changes the database before the answer.
     #[track_caller]
     pub(crate) fn confirm(&mut self) {
+        let traffic = self.traffic.clone();
+        self.confirm_after(|| traffic.iter().for_each(Traffic::change_database));
+    }
+
+    /// The same with another way to spend the time between question and answer.
+    #[track_caller]
+    pub(crate) fn confirm_after(&mut self, think: impl FnOnce()) {
         let mut has_chosen = false;
         let word = eventually("a question", || {
             let output = self.output();
@@ -160,7 +173,19 @@ impl Running {
                 .map(str::to_owned)
                 .ok_or(output)
         });
+        think();
         self.answer(&word);
+    }
+
+    /// Waits for its end, and fails as soon as it prints this text.
+    #[track_caller]
+    pub(crate) fn wait_for_end_without(&mut self, text: &str) {
+        eventually("the end of a change", || {
+            let ended = self.child.try_wait().expect("a child");
+            let output = self.output();
+            assert!(!output.contains(text), "{output}");
+            ended.map(drop).ok_or(output)
+        });
     }
 
     /// Confirms the plan again whenever it has changed during the question, as with a container

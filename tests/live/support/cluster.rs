@@ -16,7 +16,7 @@ const RUN_LABEL: &str = "kubectl-stateful-live";
 const CLUSTER_SCOPED_KINDS: &str = "namespaces,persistentvolumes,clusterroles,clusterrolebindings,\
     storageclasses,validatingadmissionpolicybindings,validatingadmissionpolicies";
 
-fn name() -> String {
+pub(super) fn name() -> String {
     std::env::var("KUBECTL_STATEFUL_CLUSTER").unwrap_or_else(|_| "stateful".to_owned())
 }
 

@@ -18,6 +18,7 @@ mod report;
 mod roles;
 mod single;
 mod switchovers;
+mod traffic;
 mod volume_watch;
 
 use std::io::Write as _;
@@ -45,6 +46,7 @@ pub(crate) use read_set::{with_plain_primary, with_read_set};
 pub(crate) use report::{codes, finding, row, rows, short, suggestion};
 pub(crate) use single::Single;
 pub(crate) use switchovers::in_turns;
+pub(crate) use traffic::{Clients, PLAN_HAS_CHANGED};
 pub(crate) use volume_watch::VolumeWatch;
 
 /// Timeout of every wait, also on a busy machine.
@@ -80,6 +82,7 @@ pub(crate) struct Namespace {
     label_policy: Option<conditions::Policy>,
     /// The output of the runs that the oracle has not checked yet.
     transcript: Mutex<Vec<String>>,
+    traffic: Mutex<Option<traffic::Traffic>>,
 }
 
 /// The result of a command.
@@ -256,6 +259,7 @@ impl Namespace {
             conditions: conditions::of(test),
             label_policy: None,
             transcript: Mutex::default(),
+            traffic: Mutex::default(),
         };
         namespace.impose_conditions();
         namespace
@@ -372,15 +376,26 @@ impl Namespace {
     /// Runs the program. kubectl would take more CPU time to start than the plugin takes to run;
     /// [`Running`] uses it.
     pub(crate) fn stateful(&self, arguments: &[&str]) -> CommandResult {
-        let result = CommandResult::of(
-            self.program("kubectl-stateful")
-                .args(arguments)
-                .args(self.probe_timeout)
-                .args(["-n", &self.name]),
-            |_| (),
-        );
+        let mut program = self.program("kubectl-stateful");
+        program
+            .args(arguments)
+            .args(self.probe_timeout)
+            .args(["-n", &self.name]);
         let is_dry_run = arguments.iter().any(|word| word.starts_with("--dry-run"));
-        if arguments.contains(&"--yes") && !is_dry_run && result.code != 4 {
+        let is_change = arguments.contains(&"--yes") && !is_dry_run;
+        let result = match self.traffic_during(arguments) {
+            Some(traffic) if is_change => {
+                let result = traffic.run_with_late_answers(&mut program);
+                assert!(
+                    !result.stderr.contains(PLAN_HAS_CHANGED),
+                    "{}",
+                    result.stderr
+                );
+                result
+            }
+            Some(_) | None => CommandResult::of(&mut program, |_| ()),
+        };
+        if is_change && result.code != 4 {
             self.record(&result.combined());
         }
         result
@@ -541,6 +556,7 @@ impl Drop for Namespace {
             return;
         }
         drop(self.label_policy.take());
+        self.stop_traffic();
         // Servers and clients would otherwise use CPU time during their whole grace period.
         self.kubectl(&[
             "delete",

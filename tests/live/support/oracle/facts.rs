@@ -18,6 +18,10 @@ pub(crate) enum Topic {
     Archive,
     Pause,
     Object,
+    Zombie,
+    OomKill,
+    /// A temporary file on the volume of a member.
+    File,
     Secret,
 }
 
@@ -118,9 +122,14 @@ impl Facts {
                 }
                 Topic::Login => vec![name.as_str(), "pg_hba.conf", "ACL"],
                 Topic::Archive => vec!["base backup"],
-                Topic::Writes | Topic::Replica | Topic::Pause | Topic::Object | Topic::Secret => {
-                    Vec::new()
-                }
+                Topic::Writes
+                | Topic::Replica
+                | Topic::Pause
+                | Topic::Object
+                | Topic::Zombie
+                | Topic::OomKill
+                | Topic::File
+                | Topic::Secret => Vec::new(),
             };
             differences.push(Difference::defect(*topic, name, &change).unless_announced_by(&terms));
         }

@@ -1,11 +1,12 @@
 //! Decides whether a database is the same after a job, without asking the plugin.
 //!
-//! [`Oracle::begin`] sets a running database up as in production, and starts an application. Each
-//! check compares what a client finds with the previous check, in one command in the pod `client`.
-//! The node of that pod must not fail.
+//! [`Oracle::begin`] sets a running database up as in production, and starts an application and
+//! [traffic](super::traffic). Each check compares what a client finds with the previous check, in
+//! one command in the pod `client`. The node of that pod must not fail.
 
 mod facts;
 mod objects;
+mod remains;
 mod screens;
 
 use std::cell::RefCell;
@@ -13,9 +14,10 @@ use std::cell::RefCell;
 pub(crate) use facts::{Difference, Topic};
 pub(crate) use screens::Job;
 
-use super::{Namespace, READY, edited, eventually, proves};
+use super::{Clients, Namespace, READY, edited, eventually, proves};
 use facts::Facts;
 use objects::Objects;
+use remains::Remains;
 use screens::Screens;
 
 /// All passwords and tokens of the tests begin with this text.
@@ -26,6 +28,9 @@ const SECRET: &str = "not-a-secret";
 pub(crate) struct Dialect {
     functions: &'static str,
     data: &'static str,
+    clients: Clients,
+    /// Whether a rebuild starts a background process in another member.
+    has_detached_sender: bool,
     /// The facts that prove that the setup works, besides those of all engines.
     expected: &'static [(Topic, &'static str, &'static str)],
     /// Assignments for the shell of the client: `PGPORT=5433`.
@@ -37,6 +42,8 @@ impl Dialect {
     pub(crate) const POSTGRES: Self = Self {
         functions: include_str!("postgres.sh"),
         data: include_str!("postgres.sql"),
+        clients: Clients::Bench("postgres"),
+        has_detached_sender: false,
         expected: &[
             (Topic::Setting, "TimeZone", "Asia/Tokyo"),
             (Topic::Consumer, "barman", "receives"),
@@ -49,6 +56,8 @@ impl Dialect {
     pub(crate) const MYSQL: Self = Self {
         functions: include_str!("mysql.sh"),
         data: include_str!("mysql.sql"),
+        clients: Clients::Bench("mysql"),
+        has_detached_sender: true,
         expected: &[
             (Topic::Setting, "time_zone", "+09:00"),
             (Topic::Event, "nightly", "runs"),
@@ -60,6 +69,8 @@ impl Dialect {
     pub(crate) const REDIS: Self = Self {
         functions: include_str!("redis.sh"),
         data: include_str!("redis.txt"),
+        clients: Clients::Bench("redis"),
+        has_detached_sender: false,
         expected: &[],
         variables: "",
     };
@@ -85,6 +96,7 @@ pub(crate) struct Oracle<'n> {
     dialect: Dialect,
     facts: RefCell<Facts>,
     objects: RefCell<Objects>,
+    remains: RefCell<Remains>,
 }
 
 /// The result of a comparison.
@@ -118,12 +130,14 @@ impl<'n> Oracle<'n> {
         let mut argv = vec!["bash", "-ec", script, "oracle"];
         argv.extend(files.into_iter().flatten());
         namespace.exec("client", &argv).ok();
+        namespace.start_traffic(dialect.clients, route, "client", dialect.variables);
 
         let oracle = Self {
             namespace,
             dialect,
             facts: RefCell::default(),
             objects: RefCell::default(),
+            remains: RefCell::default(),
         };
         oracle.configure_primary();
         oracle
@@ -160,10 +174,17 @@ impl<'n> Oracle<'n> {
     pub(crate) fn judge(&self, job: Job) -> Verdict {
         let screens = Screens::new(&self.namespace.take_transcript(), job);
         let facts = Facts::parse(&self.sh_with_members(r#"observe "$@""#));
+        self.namespace.until_traffic_flows();
         let objects = Objects::read(self.namespace);
+        let remains = Remains::read(self.namespace);
 
         let mut differences = facts.differences_from(&self.facts.borrow());
         differences.extend(objects.differences_from(&self.objects.borrow()));
+        differences.extend(remains.differences_from(&self.remains.borrow()));
+        // The book names this limit: the sender of a copy outlives its parent.
+        if self.dialect.has_detached_sender && screens.has_copied_a_member() {
+            differences.retain(|one| one.topic != Topic::Zombie || !one.name.starts_with("sh in "));
+        }
         differences.extend(screens.understated_pause(facts.pause));
         for (place, text) in [("screen", &screens.all), ("journal", &objects.journals)] {
             if text.contains(SECRET) {
@@ -173,6 +194,7 @@ impl<'n> Oracle<'n> {
 
         self.facts.replace(facts);
         self.objects.replace(objects);
+        self.remains.replace(remains);
         let (announced, unannounced) = differences
             .into_iter()
             .partition(|difference| screens.announce(difference));
@@ -212,8 +234,9 @@ impl<'n> Oracle<'n> {
         assert!(differences.is_empty(), "{after}: {differences:#?}");
     }
 
-    /// Stops the application, for a test that continues with an idle database.
+    /// Stops all clients, for a test that continues with an idle database.
     pub(crate) fn end(self) {
+        self.namespace.stop_traffic();
         self.sh("touch stop");
     }
 

@@ -68,24 +68,28 @@ impl Objects {
 pub(super) fn member_addresses(namespace: &Namespace) -> BTreeMap<String, String> {
     eventually("an address for each member", || {
         let mut addresses = BTreeMap::new();
-        for pod in list(namespace, "pod") {
-            if owner_kind(&pod) == "StatefulSet" {
-                let name = name_of(&pod).to_owned();
-                let Some(address) = pod["status"]["podIP"].as_str() else {
-                    return Err(name);
-                };
-                addresses.insert(name, address.to_owned());
-            }
+        for pod in member_pods(namespace) {
+            let name = name_of(&pod).to_owned();
+            let Some(address) = pod["status"]["podIP"].as_str() else {
+                return Err(name);
+            };
+            addresses.insert(name, address.to_owned());
         }
         Ok(addresses)
     })
+}
+
+pub(super) fn member_pods(namespace: &Namespace) -> Vec<Value> {
+    let mut pods = list(namespace, "pod");
+    pods.retain(|pod| owner_kind(pod) == "StatefulSet");
+    pods
 }
 
 fn list(namespace: &Namespace, kind: &str) -> Vec<Value> {
     serde_json::from_str(&namespace.field(kind, "{.items}")).expect("a list")
 }
 
-fn name_of(object: &Value) -> &str {
+pub(super) fn name_of(object: &Value) -> &str {
     object["metadata"]["name"].as_str().expect("a name")
 }
 

@@ -44,10 +44,10 @@ impl Screens {
 
     pub(super) fn announce(&self, difference: &Difference) -> bool {
         // Steps announce pauses and changes of objects. Only the run finds out whether WAL can be
-        // saved.
+        // saved, and which files it must keep.
         let text = if matches!(
             difference.topic,
-            Topic::Object | Topic::Pause | Topic::Archive
+            Topic::Object | Topic::Pause | Topic::Archive | Topic::File
         ) {
             &self.all
         } else {
@@ -60,6 +60,11 @@ impl Screens {
             && kinds(difference.topic)
                 .iter()
                 .any(|term| mentions(text, term))
+    }
+
+    /// Whether a run has filled the volume of a member from another one.
+    pub(super) fn has_copied_a_member(&self) -> bool {
+        self.all.contains("onto the new volume in a helper pod")
     }
 
     /// Compares the longest pause of the client with the longest one that a run has reported.
@@ -119,6 +124,9 @@ fn kinds(topic: Topic) -> &'static [&'static str] {
         | Topic::Archive
         | Topic::Pause
         | Topic::Object
+        | Topic::Zombie
+        | Topic::OomKill
+        | Topic::File
         | Topic::Secret => &[],
     }
 }

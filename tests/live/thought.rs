@@ -1,0 +1,315 @@
+//! On a database that is in use, a plan still runs after a minute of thought at its question.
+
+use std::time::Duration;
+
+use crate::migrate::require_mover;
+use crate::mongodb::ReplicaSet;
+use crate::support::{
+    Clients, Namespace, PLAN_HAS_CHANGED, Running, load_image, proves, rows, workload,
+};
+use crate::{exchange, vault};
+
+/// `LIVE_THOUGHT_SECONDS` shortens it, to work on a test.
+fn thought() -> Duration {
+    let seconds = std::env::var("LIVE_THOUGHT_SECONDS");
+    Duration::from_secs(seconds.map_or(60, |seconds| seconds.parse().expect("a number")))
+}
+
+fn start(test: &str, manifest: &str, set: &str, members: u32) -> Namespace {
+    let namespace = Namespace::new(test);
+    namespace.start(manifest, set, members);
+    namespace
+}
+
+/// Starts the clients, and types each command at a terminal. It must ask once, and succeed.
+#[track_caller]
+fn think_about(namespace: &Namespace, clients: Clients, route: &str, commands: &[&str]) {
+    namespace.start_traffic(clients, route, &any_pod(namespace), "");
+    think_about_each(namespace, commands);
+}
+
+#[track_caller]
+fn think_about_each(namespace: &Namespace, commands: &[&str]) {
+    require_mover();
+    for line in commands {
+        // The members may still be recovering from the previous command.
+        namespace.job(&format!("{line} --dry-run"));
+        let mut running = Running::at_terminal(namespace, &[line]);
+        running.confirm_after(|| {
+            std::thread::sleep(thought());
+            namespace.until_traffic_flows();
+        });
+        running.wait_for_end_without(PLAN_HAS_CHANGED);
+        let result = running.end();
+        assert_eq!(result.code, 0, "{line}: {}", result.stderr);
+        proves(format!("{line}, after {:?} at the question", thought()));
+        namespace
+            .kubectl(&["uncordon", "node-1", "node-2", "node-3"])
+            .ok();
+    }
+}
+
+fn any_pod(namespace: &Namespace) -> String {
+    namespace.field("pod", "{.items[0].metadata.name}")
+}
+
+/// The commands for a primary with two replicas.
+fn think_about_replication(namespace: &Namespace, kind: &'static str, set: &str, route: &str) {
+    let commands = [
+        "promote SET --to 1",
+        "restart SET",
+        "migrate SET-2",
+        "cleanup SET",
+        "rebuild SET-2",
+        "scale-down SET --replicas 2",
+        "undo SET",
+    ]
+    .map(|line| line.replace("SET", set));
+    let commands = commands.each_ref().map(String::as_str);
+    think_about(namespace, Clients::Bench(kind), route, &commands);
+}
+
+#[test]
+fn postgresql() {
+    let namespace = start("db-thought", &workload("postgres"), "db", 3);
+    think_about_replication(&namespace, "postgres", "db", "db-rw");
+    think_about_each(&namespace, &["scale-up db --replicas 4"]);
+}
+
+#[test]
+fn patroni() {
+    let namespace = start("patroni", &workload("patroni"), "pat", 3);
+    let commands = ["promote pat", "restart pat"];
+    think_about(&namespace, Clients::Bench("postgres"), "pat", &commands);
+}
+
+#[test]
+fn mariadb_with_fixed_roles() {
+    let namespace = start("maria-thought", &exchange::mariadb(), "maria", 3);
+    think_about_replication(&namespace, "mysql", "maria", "maria-0.maria");
+}
+
+#[test]
+fn mysql() {
+    let namespace = start("my-thought", &workload("mysql"), "my", 3);
+    think_about_replication(&namespace, "mysql", "my", "my-rw");
+}
+
+#[test]
+fn group_replication() {
+    let namespace = start("gr-thought", &workload("mysql-group"), "gr", 3);
+    let commands = [
+        "promote gr --to 1",
+        "restart gr-2",
+        "scale-down gr --by 1 --allow redundancy",
+    ];
+    think_about(&namespace, Clients::Bench("mysql"), "gr-rw", &commands);
+}
+
+#[test]
+fn galera() {
+    let namespace = start("ga", &workload("mariadb-galera"), "ga", 3);
+    let commands = [
+        "restart ga-2",
+        "migrate ga-2",
+        "scale-down ga --by 1 --allow redundancy",
+    ];
+    think_about(&namespace, Clients::Bench("mysql"), "ga-0.ga", &commands);
+}
+
+#[test]
+fn redis_with_fixed_roles() {
+    let namespace = start("redis-thought", &exchange::redis("local-path"), "redis", 3);
+    let commands = [
+        "restart redis-0",
+        "migrate redis-0 --allow downtime",
+        "cleanup redis",
+    ];
+    think_about(
+        &namespace,
+        Clients::Bench("redis"),
+        "redis-0.redis",
+        &commands,
+    );
+    think_about_each(
+        &namespace,
+        &[
+            "promote redis --to 1",
+            "rebuild redis-2",
+            "scale-down redis --by 1",
+            "undo redis",
+        ],
+    );
+}
+
+#[test]
+fn redis_with_sentinel() {
+    let namespace = start("sentinel", &workload("redis-sentinel"), "node", 3);
+    let commands = ["promote node --to 1", "restart node-2", "migrate node-2"];
+    think_about(&namespace, Clients::Bench("sentinel"), "node", &commands);
+}
+
+#[test]
+fn redis_cluster() {
+    let namespace = start("shard", &workload("redis-cluster"), "shard", 6);
+    namespace
+        .exec("shard-0", &["sh", "/scripts/create.sh"])
+        .ok();
+    let commands = [
+        "scale-down shard --by 1 --allow redundancy",
+        "undo shard",
+        "promote shard --to shard-3",
+        "restart shard-4",
+    ];
+    think_about(
+        &namespace,
+        Clients::Bench("redis_cluster"),
+        "shard-0.shard",
+        &commands,
+    );
+}
+
+#[test]
+fn etcd() {
+    let namespace = start("etcd", &workload("etcd"), "etcd", 3);
+    let commands = [
+        "promote etcd",
+        "restart etcd",
+        "migrate etcd-2 --helper-image docker.io/library/busybox:1",
+        "scale-down etcd --by 1 --allow redundancy",
+    ];
+    think_about(&namespace, Clients::Driver("etcd"), "etcd", &commands);
+}
+
+#[test]
+fn nats() {
+    let four = workload("nats").replace("replicas: 3", "replicas: 4");
+    let namespace = start("nats", &four, "nats", 4);
+    let commands = ["restart nats-1", "migrate nats-1", "scale-down nats --by 1"];
+    think_about(
+        &namespace,
+        Clients::Driver("nats"),
+        "nats-0.nats",
+        &commands,
+    );
+}
+
+#[test]
+fn zookeeper() {
+    let namespace = start("zk", &workload("zookeeper"), "zk", 3);
+    let commands = [
+        "restart zk-1",
+        "migrate zk-1",
+        "scale-down zk --by 1 --allow redundancy",
+    ];
+    think_about(&namespace, Clients::Driver("zookeeper"), "zk", &commands);
+}
+
+#[test]
+fn kafka() {
+    let namespace = start("kafka", &workload("kafka"), "kafka-broker", 2);
+    let commands = [
+        "restart kafka-broker-1",
+        "migrate kafka-broker-1",
+        "scale-down kafka-broker --by 1 --throttle 10MiB",
+        "undo kafka-broker",
+    ];
+    let route = "kafka-broker-0.kafka-broker";
+    think_about(&namespace, Clients::Driver("kafka"), route, &commands);
+}
+
+#[test]
+fn rabbitmq() {
+    let namespace = start("mq", &workload("rabbitmq"), "mq", 3);
+    namespace.until("mq", "one cluster", |report| {
+        rows(report)
+            .iter()
+            .all(|row| row["safe"]["answer"] == "yes")
+    });
+    let user = "rabbitmqctl add_user traffic not-a-secret && \
+                rabbitmqctl set_permissions traffic '.*' '.*' '.*'";
+    namespace.exec("mq-0", &["sh", "-c", user]).ok();
+    let commands = [
+        "restart mq-2",
+        "migrate mq-2",
+        "scale-down mq --by 1 --allow redundancy",
+        "undo mq",
+    ];
+    think_about(
+        &namespace,
+        Clients::Driver("rabbitmq"),
+        "mq-0.mq",
+        &commands,
+    );
+}
+
+#[test]
+fn opensearch() {
+    let namespace = start("opensearch", &workload("opensearch"), "os-data", 3);
+    let commands = [
+        "restart os-data-1",
+        "migrate os-data-2",
+        "scale-down os-data --by 1",
+    ];
+    think_about(
+        &namespace,
+        Clients::Driver("opensearch"),
+        "os-data-0.os-data",
+        &commands,
+    );
+}
+
+#[test]
+fn cassandra() {
+    let namespace = start("cassandra", &workload("cassandra"), "ca", 3);
+    let commands = ["restart ca-2", "migrate ca-2"];
+    think_about(
+        &namespace,
+        Clients::Driver("cassandra"),
+        "ca-0.ca",
+        &commands,
+    );
+}
+
+#[test]
+fn mongodb() {
+    let set = ReplicaSet::start("8.0", "thought");
+    let commands = ["promote mongo", "restart mongo"];
+    think_about(
+        &set.namespace,
+        Clients::Driver("mongodb"),
+        "mongo-0.mongo",
+        &commands,
+    );
+}
+
+#[test]
+fn minio() {
+    load_image("minio:2025");
+    let namespace = start("minio", &workload("minio"), "minio", 4);
+    let commands = ["restart minio-1", "migrate minio-1"];
+    think_about(
+        &namespace,
+        Clients::Driver("minio"),
+        "minio-0.minio",
+        &commands,
+    );
+}
+
+#[test]
+fn vault() {
+    let namespace = vault::start();
+    namespace.wait_for_ready_pods("vault", 3);
+    let token = namespace.exec("vault-0", &["cat", "/keys/token"]).ok();
+    let variables = format!("VAULT_TOKEN={token}");
+    namespace.start_traffic(
+        Clients::Driver("vault"),
+        "vault-0.vault",
+        "vault-0",
+        &variables,
+    );
+    think_about_each(
+        &namespace,
+        &["promote vault", "restart vault", "migrate vault-1"],
+    );
+}
