@@ -68,6 +68,7 @@ pub(super) const ENGINE: Engine = Engine {
     role_probes: &[answers::SERVER, answers::TOPICS.id],
     operations: Operations {
         pipes: &[(removal::NO_INPUT, removal::ADD_CONTROLLER)],
+        lookup: removal::lookup,
         ..removal::OPERATIONS
     },
     fixed_settings: FixedSettings::JVM,

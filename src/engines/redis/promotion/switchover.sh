@@ -19,6 +19,7 @@ for _ in 1 2 3 4 5; do
   printf 'REPLCONF GETACK *\r\n' | cli -h "$candidate_host" -p "$candidate_port" --pipe --pipe-timeout 1 || break
   sleep 0.02
 done </dev/null >/dev/null 2>&1 3>&- &
+acknowledger=$!
 is_saved=
 # Waits at most $max_seconds for the end of the failover, with pauses of $pause_seconds.
 wait_for_end() {
@@ -53,5 +54,7 @@ if ! wait_for_end 50 0.05; then
   unknown "the failover is still in progress"
 fi
 follow_candidate
+# Redis as process 1 would not reap it.
+wait "$acknowledger" || true
 case $info in *role:slave*) ok ;; esac
 failed "$candidate_host:$candidate_port did not take over within $timeout_ms ms; this server is still the master"
