@@ -36,10 +36,7 @@ fn all_nodes_are_drained_in_turn_under_three_databases() {
         let (node, started) = (Node::new(name), Instant::now());
         let _uncordoned = node.uncordoned_at_end();
         // Nine members are queried at once, and share half a core when all clusters are busy.
-        let drained = run(
-            "kubectl-stateful",
-            &["drain", name, "--yes", "--probe-timeout=20s"],
-        );
+        let drained = run("kubectl-stateful", &["drain", name, "--yes"]);
         assert_eq!(drained.code, 0, "{drained:?}");
         println!("{}", drained.combined());
         let selection = [

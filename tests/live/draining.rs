@@ -9,16 +9,8 @@ use crate::support::{
     BackgroundLoops, Namespace, eventually, plain_set, proves, row, rows, short, workload,
 };
 
-/// The first query in a pod of Cassandra starts a JVM, and the machine is busy.
-const LONG_PROBE_TIMEOUT: [&str; 2] = ["--probe-timeout", "60s"];
-
 fn scale_down(namespace: &Namespace, set: &str, flags: &[&str]) -> crate::support::CommandResult {
-    let words: Vec<&str> = ["scale-down", set]
-        .iter()
-        .chain(flags)
-        .chain(&LONG_PROBE_TIMEOUT)
-        .copied()
-        .collect();
+    let words: Vec<&str> = ["scale-down", set].iter().chain(flags).copied().collect();
     namespace.stateful(&words)
 }
 
@@ -63,7 +55,7 @@ fn a_node_is_migrated_with_its_shards(namespace: &Namespace, members: usize) {
     };
     index("0s");
     let well = |report: &serde_json::Value| is_green(report, members);
-    namespace.until_with("os-data", &LONG_PROBE_TIMEOUT, "green", well);
+    namespace.until("os-data", "green", well);
     let places = || {
         let output = opensearch(namespace, &["localhost:9200/_cat/shards/shop?h=shard,node"]);
         output
@@ -84,18 +76,14 @@ fn a_node_is_migrated_with_its_shards(namespace: &Namespace, members: usize) {
         before.0.iter().any(|place| place.ends_with("os-data-2")),
         "{before:?}"
     );
-    let done = migrate_member(namespace, "os-data-2", &LONG_PROBE_TIMEOUT);
-    restart(
-        namespace,
-        "os-data",
-        &[&["os-data-1"][..], &LONG_PROBE_TIMEOUT].concat(),
-    );
+    let done = migrate_member(namespace, "os-data-2", &[]);
+    restart(namespace, "os-data", &["os-data-1"]);
     assert_eq!(
         (places(), settings()),
         before,
         "the same shards on every node, and no changed setting: {done}"
     );
-    namespace.until_with("os-data", &LONG_PROBE_TIMEOUT, "green again", well);
+    namespace.until("os-data", "green again", well);
     let count = opensearch(namespace, &["localhost:9200/shop/_count"]);
     assert!(
         count.contains("\"count\":200") && count.contains("\"failed\":0"),
@@ -121,12 +109,7 @@ pub(crate) fn masters_and_data_nodes_are_removed(namespace: &Namespace, manifest
     data_nodes_are_migrated_and_removed(namespace, 4);
 
     namespace.changes(&["undo", "os-master", "--yes"]);
-    namespace.until_with(
-        "os",
-        &LONG_PROBE_TIMEOUT,
-        "three data nodes again",
-        |report| is_green(report, 4),
-    );
+    namespace.until("os", "three data nodes again", |report| is_green(report, 4));
     proves(
         "2 -> 3 data nodes: undo adds the node again, by the name of the other \
          StatefulSet",
@@ -157,18 +140,9 @@ pub(crate) fn data_nodes_are_migrated_and_removed(namespace: &Namespace, members
             &lines,
         ],
     );
-    namespace.until_with("os-data", &LONG_PROBE_TIMEOUT, "green", |report| {
-        is_green(report, members)
-    });
+    namespace.until("os-data", "green", |report| is_green(report, members));
 
-    let down = [
-        "scale-down",
-        "os-data",
-        "--by",
-        "1",
-        LONG_PROBE_TIMEOUT[0],
-        LONG_PROBE_TIMEOUT[1],
-    ];
+    let down = ["scale-down", "os-data", "--by", "1"];
     namespace.refuses(
         &down,
         &["2 data nodes would remain", "index shop needs 3 data nodes"],
@@ -213,7 +187,7 @@ pub(crate) fn data_nodes_are_migrated_and_removed(namespace: &Namespace, members
         "{count}"
     );
     assert_no_exclusions(namespace);
-    namespace.until_with("os-data", &LONG_PROBE_TIMEOUT, "two data nodes", |report| {
+    namespace.until("os-data", "two data nodes", |report| {
         is_green(report, members - 1)
     });
     proves("3 -> 2 data nodes: every document exists, and no exclusion remains");
@@ -235,25 +209,13 @@ fn assert_no_exclusions(namespace: &Namespace) {
 
 /// Removes the only voter: the cluster survives only if its vote has moved first.
 fn a_cluster_manager_is_removed(namespace: &Namespace) {
-    namespace.until_with(
-        "os-data",
-        &LONG_PROBE_TIMEOUT,
-        "only the voter is not safe to stop",
-        |report| {
-            is_green(report, 5)
-                && row(report, "os-master-1")["safe"]
-                    .to_string()
-                    .contains("0 of 1 voter would remain")
-        },
-    );
-    let down = [
-        "scale-down",
-        "os-master",
-        "--by",
-        "1",
-        LONG_PROBE_TIMEOUT[0],
-        LONG_PROBE_TIMEOUT[1],
-    ];
+    namespace.until("os-data", "only the voter is not safe to stop", |report| {
+        is_green(report, 5)
+            && row(report, "os-master-1")["safe"]
+                .to_string()
+                .contains("0 of 1 voter would remain")
+    });
+    let down = ["scale-down", "os-master", "--by", "1"];
     namespace.refuses(
         &down,
         &["1 master-eligible node would remain", "--allow redundancy"],
@@ -289,12 +251,7 @@ fn a_node_is_migrated_with_its_rows(namespace: &Namespace) {
          'replication_factor': 3}",
     );
     cql(namespace, "CREATE TABLE moved.written (n int PRIMARY KEY)");
-    namespace.until_with(
-        "ca",
-        &LONG_PROBE_TIMEOUT,
-        "three nodes in one ring",
-        is_healthy,
-    );
+    namespace.until("ca", "three nodes in one ring", is_healthy);
     let clients = BackgroundLoops {
         namespace,
         pod: "ca-0",
@@ -313,23 +270,11 @@ fn a_node_is_migrated_with_its_rows(namespace: &Namespace) {
     let uids =
         || ["ca-0", "ca-1"].map(|pod| namespace.field(&format!("pod/{pod}"), "{.metadata.uid}"));
     let (host_before, others_before) = (host(), uids());
-    let done = migrate_member(namespace, "ca-2", &LONG_PROBE_TIMEOUT);
-    assert!(
-        restart(
-            namespace,
-            "ca",
-            &[&["ca-2"][..], &LONG_PROBE_TIMEOUT].concat()
-        )
-        .contains("nodetool drain")
-    );
+    let done = migrate_member(namespace, "ca-2", &[]);
+    assert!(restart(namespace, "ca", &["ca-2"]).contains("nodetool drain"));
     clients.until_written(3);
     clients.end();
-    namespace.until_with(
-        "ca",
-        &LONG_PROBE_TIMEOUT,
-        "three nodes in one ring again",
-        is_healthy,
-    );
+    namespace.until("ca", "three nodes in one ring again", is_healthy);
     assert_eq!(
         (host(), uids()),
         (host_before, others_before),
@@ -354,12 +299,7 @@ fn a_node_is_migrated_with_its_rows(namespace: &Namespace) {
 fn cassandra_nodes_are_migrated_and_decommissioned() {
     let namespace = Namespace::new("cassandra");
     namespace.start(&workload("cassandra"), "ca", 3);
-    namespace.until_with(
-        "ca",
-        &LONG_PROBE_TIMEOUT,
-        "three nodes in one ring",
-        is_healthy,
-    );
+    namespace.until("ca", "three nodes in one ring", is_healthy);
     a_node_is_migrated_with_its_rows(&namespace);
     a_node_is_decommissioned(&namespace);
 }
@@ -426,9 +366,7 @@ fn a_node_is_decommissioned(namespace: &Namespace) {
     });
     let count = cql(namespace, "CONSISTENCY ALL; SELECT count(*) FROM shop.t");
     assert!(count.contains("200"), "{count}");
-    let report = namespace.until_with("ca", &LONG_PROBE_TIMEOUT, "two nodes", |report| {
-        rows(report).len() == 2
-    });
+    let report = namespace.until("ca", "two nodes", |report| rows(report).len() == 2);
     assert!(
         rows(&report)
             .iter()

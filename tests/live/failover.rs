@@ -240,7 +240,7 @@ fn a_primary_whose_node_fails_rejoins_as_a_standby() {
     namespace.until_found("db", "volume-node-not-ready");
     refused(
         &namespace,
-        &["--accept-loss", "any", "--probe-timeout", "3s"],
+        &["--accept-loss", "any"],
         &[
             "it is unknown whether db-0 still runs there",
             "--allow node-off",
@@ -258,8 +258,6 @@ fn a_primary_whose_node_fails_rejoins_as_a_standby() {
             "any",
             "--allow",
             "node-off",
-            "--probe-timeout",
-            "3s",
         ]);
         if result.code == 0 {
             Ok(result)

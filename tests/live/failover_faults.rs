@@ -11,7 +11,7 @@ use crate::support::{
     workload,
 };
 
-const FAILOVER: [&str; 10] = [
+const FAILOVER: [&str; 8] = [
     "promote",
     "db",
     "--failover",
@@ -19,8 +19,6 @@ const FAILOVER: [&str; 10] = [
     "1",
     "--accept-loss",
     "any",
-    "--probe-timeout",
-    "3s",
     "--yes",
 ];
 
@@ -171,7 +169,7 @@ fn a_failover_leaves_out_an_unreachable_replica_and_a_switchover_avoids_a_long_b
     let db = Database::start(POSTGRES, "absent");
     let replica = freeze(&db.namespace, "db-2", |name, _| name == "postgres");
     db.with_unresponsive("db-0", || {
-        let failover = "promote db --failover --accept-loss any --probe-timeout 2s";
+        let failover = "promote db --failover --accept-loss any";
         assert!(
             db.try_run(failover)
                 .stderr

@@ -8,21 +8,13 @@ use crate::migrate::migrate_member;
 use crate::restart::restart;
 use crate::support::{Namespace, codes, eventually, proves, row, rows, short, workload};
 
-/// The first query in each pod starts a JVM, and the machine is busy.
-const LONG_PROBE_TIMEOUT: [&str; 2] = ["--probe-timeout", "60s"];
-
 const BROKER: &str = "kafka-broker-0";
 
 /// The controller that is also a broker.
 const COMBINED: &str = "kafka-controller-2";
 
 fn scale_down<'a>(set: &'a str, flags: &[&'a str]) -> Vec<&'a str> {
-    [
-        &["scale-down", set, "--by", "1"],
-        &LONG_PROBE_TIMEOUT[..],
-        flags,
-    ]
-    .concat()
+    [&["scale-down", set, "--by", "1"][..], flags].concat()
 }
 
 fn is_healthy(report: &Value) -> bool {
@@ -101,12 +93,7 @@ fn start() -> Namespace {
     );
     // Right after the start, a probe may time out.
     let settled = |report: &Value| is_healthy(report) && codes(report).is_empty();
-    namespace.until_with(
-        "kafka",
-        &LONG_PROBE_TIMEOUT,
-        "five servers in sync",
-        settled,
-    );
+    namespace.until("kafka", "five servers in sync", settled);
     write(&namespace, BROKER, 0..100);
     namespace
 }
@@ -123,14 +110,7 @@ pub(crate) fn kafka_brokers_are_migrated_drained_and_added_again() {
 }
 
 fn unsafe_changes_are_refused(namespace: &Namespace) {
-    let promote = [
-        "promote",
-        "kafka",
-        "--to",
-        BROKER,
-        LONG_PROBE_TIMEOUT[0],
-        LONG_PROBE_TIMEOUT[1],
-    ];
+    let promote = ["promote", "kafka", "--to", BROKER];
     namespace.refuses(&promote, &["has no primary", "none is needed"]);
     let stuck = [
         "wide[0] already on all 2 brokers that would remain",
@@ -145,18 +125,9 @@ fn unsafe_changes_are_refused(namespace: &Namespace) {
 }
 
 fn a_broker_is_migrated(namespace: &Namespace) {
-    let done = migrate_member(namespace, "kafka-broker-1", &LONG_PROBE_TIMEOUT);
-    restart(
-        namespace,
-        "kafka-broker",
-        &[&["kafka-broker-1"][..], &LONG_PROBE_TIMEOUT].concat(),
-    );
-    namespace.until_with(
-        "kafka",
-        &LONG_PROBE_TIMEOUT,
-        "five servers in sync",
-        is_healthy,
-    );
+    let done = migrate_member(namespace, "kafka-broker-1", &[]);
+    restart(namespace, "kafka-broker", &["kafka-broker-1"]);
+    namespace.until("kafka", "five servers in sync", is_healthy);
     has(namespace, "kafka-broker-1", 100);
     proves(format!("a broker is migrated with its partitions: {done}"));
 }
@@ -185,20 +156,15 @@ fn a_controller_is_removed_and_added_again(namespace: &Namespace) {
     ));
     assert_eq!(voters(namespace), 2);
     unthrottled_topic(namespace);
-    namespace.until_with(
-        "kafka",
-        &LONG_PROBE_TIMEOUT,
-        "only the brokers are safe to stop",
-        |report| {
-            report["head"]["ready"] == 4
-                && ["kafka-controller-0", "kafka-controller-1"]
-                    .iter()
-                    .all(|pod| is_needed_for_quorum(report, pod))
-                && [BROKER, "kafka-broker-1"]
-                    .iter()
-                    .all(|pod| row(report, pod)["safe"]["answer"] == "yes")
-        },
-    );
+    namespace.until("kafka", "only the brokers are safe to stop", |report| {
+        report["head"]["ready"] == 4
+            && ["kafka-controller-0", "kafka-controller-1"]
+                .iter()
+                .all(|pod| is_needed_for_quorum(report, pod))
+            && [BROKER, "kafka-broker-1"]
+                .iter()
+                .all(|pod| row(report, pod)["safe"]["answer"] == "yes")
+    });
     write(namespace, BROKER, 100..200);
     proves(
         "3 -> 2 controllers: neither is safe to stop, the partitions have moved, and the throttle \
@@ -206,12 +172,7 @@ fn a_controller_is_removed_and_added_again(namespace: &Namespace) {
     );
 
     namespace.changes(&["undo", "kafka-broker", "--yes"]);
-    namespace.until_with(
-        "kafka",
-        &LONG_PROBE_TIMEOUT,
-        "five servers in sync",
-        is_healthy,
-    );
+    namespace.until("kafka", "five servers in sync", is_healthy);
     assert_eq!(voters(namespace), 3);
     let topic = unthrottled_topic(namespace);
     assert!(
@@ -230,12 +191,9 @@ fn servers_do_not_respond(namespace: &Namespace) {
     for hangs in [COMBINED, "kafka-controller-1"] {
         frozen.extend(freeze(namespace, hangs, is_server));
         // An unresponsive server delays the probes of the others.
-        let report = namespace.until_with(
-            "kafka",
-            &["--probe-timeout", "10s"],
-            "an unresponsive server",
-            |report| row(report, hangs)["role"]["unknown"].is_string(),
-        );
+        let report = namespace.until("kafka", "an unresponsive server", |report| {
+            row(report, hangs)["role"]["unknown"].is_string()
+        });
         assert!(
             codes(&report).contains(&"probe-failed"),
             "{}",
@@ -248,15 +206,7 @@ fn servers_do_not_respond(namespace: &Namespace) {
             "{}",
             short(&report)
         );
-        let refused = namespace.stateful(&[
-            "scale-down",
-            "kafka-broker",
-            "--by",
-            "1",
-            "--yes",
-            "--probe-timeout",
-            "10s",
-        ]);
+        let refused = namespace.stateful(&["scale-down", "kafka-broker", "--by", "1", "--yes"]);
         assert!(
             refused.code == 4 && refused.stderr.contains("role of kafka-controller"),
             "{refused:?}"
@@ -264,12 +214,7 @@ fn servers_do_not_respond(namespace: &Namespace) {
     }
     proves("with one or two unresponsive servers, no pod of either StatefulSet is safe to stop");
     thaw(&frozen);
-    namespace.until_with(
-        "kafka",
-        &LONG_PROBE_TIMEOUT,
-        "five servers in sync",
-        is_healthy,
-    );
+    namespace.until("kafka", "five servers in sync", is_healthy);
     proves("the servers find each other again");
 }
 

@@ -66,31 +66,17 @@ impl ReplicaSet {
         set
     }
 
-    /// The flags for a set of this size. A fourth `mongosh` at the same time needs more CPU time
-    /// than a cluster gets beside three others within the default timeout.
-    fn flags(members: usize) -> &'static [&'static str] {
-        if members > 3 {
-            &["--probe-timeout=45s"]
-        } else {
-            &[]
-        }
-    }
-
     /// Waits for a primary, and for secondaries that are safe to stop.
     #[track_caller]
     pub(crate) fn until_healthy(&self, members: usize) -> Value {
-        self.namespace.until_with(
-            "mongo",
-            Self::flags(members),
-            "a healthy replica set",
-            |report| {
+        self.namespace
+            .until("mongo", "a healthy replica set", |report| {
                 let secondaries = rows(report).iter().filter(|row| {
                     row["role"]["value"] == "replica" && row["safe"]["answer"] == "yes"
                 });
                 report["head"]["primaries"]["value"][0].is_string()
                     && secondaries.count() == members - 1
-            },
-        )
+            })
     }
 
     #[track_caller]
@@ -207,16 +193,15 @@ fn life_cycle(set: &ReplicaSet) {
     set.assert_has_every_write("mongo-0");
     proves("the member that would initiate a replica set on an empty volume is rebuilt");
 
-    let flags = ReplicaSet::flags(4).join(" ");
-    set.run(&format!("scale-up mongo --by 1 {flags}"));
+    set.run("scale-up mongo --by 1");
     set.assert_has_every_write("mongo-3");
-    set.run(&format!("scale-down mongo --by 1 {flags}"));
+    set.run("scale-down mongo --by 1");
     assert_eq!(
         set.eval("mongo-1", "print(rs.conf().members.length)")
             .trim(),
         "3"
     );
-    set.run(&format!("undo mongo {flags}"));
+    set.run("undo mongo");
     set.until_healthy(4);
     set.assert_has_every_write("mongo-3");
     proves("a member is added, removed, and added again by the undo");

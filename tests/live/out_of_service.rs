@@ -15,7 +15,7 @@ use crate::support::{
 };
 
 /// The migration. The short timeout avoids long waits for members that are down.
-const MOVE: [&str; 4] = ["migrate", "db-2", "--probe-timeout", "3s"];
+const MOVE: [&str; 2] = ["migrate", "db-2"];
 
 /// Returns the effect of the out-of-service taint, and the labels that name the member; empty
 /// without the taint.

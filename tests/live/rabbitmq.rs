@@ -10,17 +10,7 @@ use crate::support::{
     BackgroundLoops, Namespace, Running, codes, eventually, proves, row, rows, short, workload,
 };
 
-/// The first query in each pod starts an Erlang VM, and the machine is busy.
-const LONG_PROBE_TIMEOUT: [&str; 2] = ["--probe-timeout", "60s"];
-
-const DOWN: [&str; 6] = [
-    "scale-down",
-    "mq",
-    "--replicas",
-    "2",
-    LONG_PROBE_TIMEOUT[0],
-    LONG_PROBE_TIMEOUT[1],
-];
+const DOWN: [&str; 4] = ["scale-down", "mq", "--replicas", "2"];
 
 fn is_healthy(report: &Value) -> bool {
     report["head"]["ready"] == 3
@@ -40,12 +30,7 @@ fn start() -> Namespace {
     namespace.start(&workload("rabbitmq"), "mq", 3);
     // Right after the start, a probe may time out.
     let settled = |report: &Value| is_healthy(report) && codes(report).is_empty();
-    namespace.until_with(
-        "mq",
-        &LONG_PROBE_TIMEOUT,
-        "three nodes in one cluster",
-        settled,
-    );
+    namespace.until("mq", "three nodes in one cluster", settled);
     for (name, kind) in [("orders", "quorum"), ("log", "stream")] {
         in_pod(&namespace, "mq-0", &["queue", "declare", name, kind]);
         put(&namespace, "mq-0", name, 0..100);
@@ -105,18 +90,11 @@ fn a_node_is_migrated_with_its_queues(namespace: &Namespace) {
         container: "rabbitmq",
     };
     clients.begin("n=$((${n-0} + 1)); queue put moved $n && echo $n >>/tmp/acknowledged; sleep 3");
-    let done = migrate_member(namespace, "mq-2", &LONG_PROBE_TIMEOUT);
-    assert!(
-        restart(
-            namespace,
-            "mq",
-            &[&["mq-2"][..], &LONG_PROBE_TIMEOUT].concat()
-        )
-        .contains("maintenance mode")
-    );
+    let done = migrate_member(namespace, "mq-2", &[]);
+    assert!(restart(namespace, "mq", &["mq-2"]).contains("maintenance mode"));
     clients.until_written(3);
     clients.end();
-    namespace.until_with("mq", &LONG_PROBE_TIMEOUT, "three nodes again", is_healthy);
+    namespace.until("mq", "three nodes again", is_healthy);
     let there = in_pod(namespace, "mq-2", &["queue", "read", "moved"]);
     let acknowledged = clients.acknowledged();
     let lost: Vec<_> = acknowledged
@@ -142,14 +120,7 @@ pub(crate) fn rabbitmq_nodes_are_migrated_drained_and_added_again() {
 }
 
 fn a_node_is_removed_and_added_again(namespace: &Namespace) {
-    let promote = [
-        "promote",
-        "mq",
-        "--to",
-        "1",
-        LONG_PROBE_TIMEOUT[0],
-        LONG_PROBE_TIMEOUT[1],
-    ];
+    let promote = ["promote", "mq", "--to", "1"];
     namespace.refuses(&promote, &["has no primary", "none is needed"]);
     in_pod(namespace, "mq-2", &["queue", "declare", "lone", "classic"]);
     // The table of the delayed message plugin, which is no part of RabbitMQ.
@@ -187,7 +158,7 @@ fn a_node_is_removed_and_added_again(namespace: &Namespace) {
     change.signal("-INT");
     let _ = change.end();
     namespace.changes(&["undo", "mq", "--yes"]);
-    namespace.until_with("mq", &LONG_PROBE_TIMEOUT, "three nodes again", is_healthy);
+    namespace.until("mq", "three nodes again", is_healthy);
     assert_eq!(
         [online(namespace, "orders"), online(namespace, "log")],
         ["mq-0 mq-1 mq-2"; 2]
@@ -210,7 +181,7 @@ fn a_node_is_removed_and_added_again(namespace: &Namespace) {
     proves("3 -> 2: the cluster no longer lists mq-2, and every message exists");
 
     namespace.changes(&["undo", "mq", "--yes"]);
-    namespace.until_with("mq", &LONG_PROBE_TIMEOUT, "three nodes again", is_healthy);
+    namespace.until("mq", "three nodes again", is_healthy);
     assert_eq!(
         [online(namespace, "orders"), online(namespace, "log")],
         ["mq-0 mq-1 mq-2"; 2]
@@ -221,15 +192,10 @@ fn a_node_is_removed_and_added_again(namespace: &Namespace) {
 
 fn a_node_is_in_maintenance_mode(namespace: &Namespace) {
     in_pod(namespace, "mq-1", &["rabbitmq-upgrade", "drain"]);
-    let report = namespace.until_with(
-        "mq",
-        &LONG_PROBE_TIMEOUT,
-        "mq-1 in maintenance mode",
-        |report| {
-            row(report, "mq-1")["shownAs"] == "maintenance mode"
-                && row(report, "mq-2")["safe"]["answer"] == "no"
-        },
-    );
+    let report = namespace.until("mq", "mq-1 in maintenance mode", |report| {
+        row(report, "mq-1")["shownAs"] == "maintenance mode"
+            && row(report, "mq-2")["safe"]["answer"] == "no"
+    });
     assert!(
         codes(&report).contains(&"member-not-serving"),
         "{}",
@@ -237,22 +203,17 @@ fn a_node_is_in_maintenance_mode(namespace: &Namespace) {
     );
     namespace.refuses(&DOWN, &["rabbit@mq-1.mq in maintenance mode"]);
     in_pod(namespace, "mq-1", &["rabbitmq-upgrade", "revive"]);
-    namespace.until_with("mq", &LONG_PROBE_TIMEOUT, "three nodes again", is_healthy);
+    namespace.until("mq", "three nodes again", is_healthy);
     proves("while one node is in maintenance mode, no other node is removed");
 }
 
 fn a_node_does_not_respond(namespace: &Namespace) {
     let frozen = freeze(namespace, "mq-1", |name, _| name.starts_with("beam"));
     // An unresponsive node delays the probes of the others.
-    let report = namespace.until_with(
-        "mq",
-        &["--probe-timeout", "25s"],
-        "an unresponsive node",
-        |report| {
-            row(report, "mq-1")["role"]["unknown"].is_string()
-                && row(report, "mq-0")["role"]["value"] == "peer"
-        },
-    );
+    let report = namespace.until("mq", "an unresponsive node", |report| {
+        row(report, "mq-1")["role"]["unknown"].is_string()
+            && row(report, "mq-0")["role"]["value"] == "peer"
+    });
     assert!(
         rows(&report)
             .iter()
@@ -265,14 +226,14 @@ fn a_node_does_not_respond(namespace: &Namespace) {
     for order in ["stop_app", "start_app"] {
         in_pod(namespace, "mq-1", &["rabbitmqctl", order]);
     }
-    namespace.until_with("mq", &LONG_PROBE_TIMEOUT, "three nodes again", is_healthy);
+    namespace.until("mq", "three nodes again", is_healthy);
     proves("RabbitMQ counts an unresponsive node as running for a minute; status does not");
 }
 
 fn nodes_are_down(namespace: &Namespace) {
     for (down, running) in [("mq-2", 2), ("mq-1", 1)] {
         in_pod(namespace, down, &["rabbitmqctl", "stop_app"]);
-        let report = namespace.until_with("mq", &LONG_PROBE_TIMEOUT, "one node less", |report| {
+        let report = namespace.until("mq", "one node less", |report| {
             // A queue accepts no writes until it has elected a new leader.
             report["head"]["cluster"] == format!("{running} of 3 nodes running")
                 && row(report, down)["role"]["unknown"].is_string()

@@ -275,7 +275,7 @@ fn a_replica_whose_node_is_off_is_rebuilt_on_another_node() {
 
     let old = namespace.volume_of("data-redis-2");
     let dead = source.kill();
-    let moving = ["migrate", "redis-2", "--probe-timeout", "3s", "--yes"];
+    let moving = ["migrate", "redis-2", "--yes"];
     let rebuild = [&["rebuild", "--allow", "node-off"], &moving[1..]].concat();
     source.until_down();
     namespace.until_found("redis", "volume-node-not-ready");

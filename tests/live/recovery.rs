@@ -88,8 +88,7 @@ struct Cluster {
 impl Cluster {
     /// Starts three members, each on a node of its own.
     fn start(system: &'static System, test: &str, manifest: &str) -> Self {
-        let mut namespace = Namespace::new(&format!("{}-{test}", system.set));
-        namespace.probe_timeout = Some("--probe-timeout=20s");
+        let namespace = Namespace::new(&format!("{}-{test}", system.set));
         namespace.start(manifest, system.set, 3);
         let mut cluster = Self {
             system,

@@ -10,7 +10,7 @@ use crate::scene::Scene;
 pub(crate) const IMAGE: &str = "apache/kafka:4.1.0";
 
 /// The answer of a server about itself.
-fn server(id: usize) -> Option<Answer> {
+pub(crate) fn server(id: usize) -> Option<Answer> {
     prints(sections([("id", id.to_string().as_str()), ("stored", "")]))
 }
 

@@ -266,10 +266,8 @@ fn partition(topic: &str, replicas: &str, in_sync: &str) -> String {
 /// The answer of a broker of four to its probes, and to the query of a step.
 fn broker(call: &Call, partitions: &[String]) -> Option<Answer> {
     match call.args()[..] {
-        ["kafka"] => prints(sections([
-            ("topics", partitions.join("\n").as_str()),
-            ("id", &call.ordinal().to_string()),
-        ])),
+        ["kafka" | "kafka-stored"] => kafka::server(call.ordinal()),
+        ["kafka-topics"] => prints(sections([("topics", partitions.join("\n").as_str())])),
         ["kafka-voters"] => {
             let status = |id| if id == 0 { "Leader" } else { "Follower" };
             let voters = kafka::voters(&[0, 1, 2].map(|id| (id, 100, 0, 5, status(id))));

@@ -368,7 +368,10 @@ fn completed(effect: &Effect, outputs: &[ProbeOutput]) -> crate::plan::Operation
     let Effect::Poll { operation, .. } = effect else {
         panic!("{effect}")
     };
-    let first = outputs.iter().find(|output| output.id == "kafka-topics").unwrap();
+    let first = outputs
+        .iter()
+        .find(|output| output.id == "kafka-topics")
+        .unwrap();
     let crate::model::Answer::Ended { stdout, .. } = &first.answer else {
         panic!("{first:?}")
     };

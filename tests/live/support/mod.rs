@@ -73,8 +73,6 @@ const MAX_OUTPUT_CHARS: usize = 2000;
 /// A namespace that is deleted at the end. A failed test leaves it to be examined, until the next
 /// one starts.
 pub(crate) struct Namespace {
-    /// A flag for every command that queries the members, if their client starts slowly.
-    pub(crate) probe_timeout: Option<&'static str>,
     pub(crate) name: String,
     /// The kubeconfig of the program, if it does not run as the administrator.
     kubeconfig: OnceLock<PathBuf>,
@@ -253,7 +251,6 @@ impl Namespace {
         run("kubectl", &["create", "namespace", &name]).ok();
         cluster::mark("namespace", &name);
         let mut namespace = Self {
-            probe_timeout: None,
             name,
             kubeconfig: OnceLock::new(),
             conditions: conditions::of(test),
@@ -377,10 +374,7 @@ impl Namespace {
     /// [`Running`] uses it.
     pub(crate) fn stateful(&self, arguments: &[&str]) -> CommandResult {
         let mut program = self.program("kubectl-stateful");
-        program
-            .args(arguments)
-            .args(self.probe_timeout)
-            .args(["-n", &self.name]);
+        program.args(arguments).args(["-n", &self.name]);
         let is_dry_run = arguments.iter().any(|word| word.starts_with("--dry-run"));
         let is_change = arguments.contains(&"--yes") && !is_dry_run;
         let result = match self.traffic_during(arguments) {
@@ -414,10 +408,7 @@ impl Namespace {
     #[track_caller]
     pub(crate) fn console(&self, arguments: &[&str]) -> String {
         let mut program = self.program("kubectl-stateful");
-        program
-            .args(["exec", "-n", &self.name])
-            .args(self.probe_timeout)
-            .args(arguments);
+        program.args(["exec", "-n", &self.name]).args(arguments);
         CommandResult::of(&mut program, |_| ())
             .ok()
             .trim()
@@ -446,20 +437,8 @@ impl Namespace {
     /// it.
     #[track_caller]
     pub(crate) fn until(&self, set: &str, what: &str, holds: impl Fn(&Value) -> bool) -> Value {
-        self.until_with(set, &[], what, holds)
-    }
-
-    /// The same with more flags.
-    #[track_caller]
-    pub(crate) fn until_with(
-        &self,
-        set: &str,
-        flags: &[&str],
-        what: &str,
-        holds: impl Fn(&Value) -> bool,
-    ) -> Value {
         eventually(what, || {
-            let report = self.try_report(set, flags)?;
+            let report = self.try_report(set, &[])?;
             if holds(&report) {
                 Ok(report)
             } else {
@@ -505,7 +484,7 @@ impl Namespace {
             "{all}"
         );
         eventually(cells, || {
-            let list = self.stateful(&["status", "--probe", "--probe-timeout", "60s"]);
+            let list = self.stateful(&["status", "--probe"]);
             let words: Vec<&str> = list
                 .stdout
                 .lines()
