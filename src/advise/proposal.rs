@@ -201,10 +201,12 @@ impl Checker<'_> {
                     ..Migrate::default()
                 },
             ),
-            // Only a journal could object, and a snapshot has none.
-            Request::Resume(_) | Request::Undo(_) | Request::EndPause(_) => Some(Vec::new()),
-            // The resources of a container are read only by the command.
-            Request::ResizeMemory { .. } => Some(Vec::new()),
+            // Only a journal or the whole spec of a container could object, and a snapshot has
+            // neither.
+            Request::Resume(_)
+            | Request::Undo(_)
+            | Request::EndPause(_)
+            | Request::ResizeMemory { .. } => Some(Vec::new()),
             // A cleanup is not urgent: its command tells the user to wait.
             Request::Cleanup(_) => {
                 let objections =

@@ -200,7 +200,7 @@ fn second_ctrl_c_stops_a_run_immediately() {
                 .lines()
                 .filter_map(|line| serde_json::from_str::<Value>(&line[line.find('{')?..]).ok());
             let unresponsive =
-                events.filter(|event| event["why"].to_string().contains("does not respond"));
+                events.filter(|event| event["why"].to_string().contains("to respond"));
             unresponsive
                 .filter_map(|event| event["seconds"].as_f64())
                 .any(|seconds| seconds >= 1.0)

@@ -55,13 +55,12 @@ fn a_failover_does_not_wait_for_the_failed_primary() {
     let scene = postgres();
     scene.exec(|_, call| postgres_answer(call, &[0]));
     slow_down(&scene, "db-0", FOREVER);
-    let failover = scene.start(&["promote", "db", "--failover", "--dry-run", "-v"]);
+    let failover = scene.start_on_terminal(&["promote", "db", "--failover", "--to", "1", "-v"]);
     // One probe for the choice of the candidate, and one for the plan. The whole timeout of either
     // would exceed that of this wait.
     failover.wait_until("two probes of db-0 have ended", |log| {
         log.matches("exec postgres in shop/db-0").count() >= 2
     });
-    failover.interrupt();
 }
 
 #[test]

@@ -335,8 +335,8 @@ fn a_brief_objection_does_not_cost_the_answer() {
     let probes = AtomicUsize::new(0);
     let running = confirm_later(&scene, "scale-down kafka --by 1", move |call, moment| {
         // Only the first plan after the answer finds a replica that is not in sync.
-        let is_probe = moment == Moment::After && call.args() == ["kafka"];
-        let lags = is_probe && probes.fetch_add(1, Ordering::SeqCst) < 4;
+        let is_probe = moment == Moment::After && call.args() == ["kafka-topics"];
+        let lags = is_probe && probes.fetch_add(1, Ordering::SeqCst) == 0;
         let other = partition("other", "0,1,2", if lags { "0,1" } else { "0,1,2" });
         broker(call, &[partition("old", "0,3", "0,3"), other])
     });

@@ -17,7 +17,8 @@ case $action in
 describe)
   attempt tool kafka-topics --describe
   # A result is one line.
-  ok "$(printf '%s\n' "$output" | sed -n '/Topic: /p' | tr '\n' '\036')"
+  topics=$(printf '%s\n' "$output" | sed -n '/Topic: /p' | tr '\n' '\036')
+  ok "$topics"
   ;;
 reassign)
   reassignment=$3 throttle=$4 afterwards=$5
