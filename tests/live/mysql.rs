@@ -7,8 +7,8 @@ use crate::mysql_semi_sync;
 use crate::rebuild::rebuild;
 use crate::restart::restart;
 use crate::support::{
-    BackgroundLoops, CommandResult, Dialect, Namespace, Oracle, codes, finding, in_turns, proves,
-    row, rows, short, workload,
+    BackgroundLoops, CommandResult, DETACHED, Dialect, Namespace, Oracle, codes, finding, in_turns,
+    proves, row, rows, short, workload,
 };
 
 /// The differences between MySQL and MariaDB.
@@ -239,7 +239,7 @@ fn sessions_are_counted(family: Family, namespace: &Namespace, pod: &str) {
     let script = format!(
         "export MYSQL_PWD=${}; (mysql -u root -e 'SELECT SLEEP(300)' & (echo 'CREATE DATABASE IF \
          NOT EXISTS s; CREATE TABLE s.s (n INT PRIMARY KEY); BEGIN; INSERT INTO s.s VALUES (1);'; \
-         sleep 300) | mysql -u root) >/dev/null 2>&1 &",
+         sleep 300) | mysql -u root; wait; printf {DETACHED} >/proc/self/comm) >/dev/null 2>&1 &",
         family.password
     );
     namespace

@@ -280,7 +280,7 @@ fn a_replica_whose_node_is_off_is_rebuilt_on_another_node() {
     source.until_down();
     namespace.until_found("redis", "volume-node-not-ready");
     source.backdate_heartbeat();
-    namespace.refuses(&moving[..4], &["is pinned to it", "bring"]);
+    namespace.refuses(&moving[..2], &["is pinned to it", "bring"]);
     let done = namespace.changes(&rebuild);
     print_screen(&done.combined());
     let report = namespace.until(

@@ -5,6 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Namespace, WAIT_TIMEOUT};
 
+/// The name that a background process of a test takes as its last act. It has outlived its exec, so
+/// it ends as a zombie of the server, which the oracle must not blame on the program.
+pub(crate) const DETACHED: &str = "test-detached";
+
 /// A container in which loops run until a file exists.
 pub(crate) struct BackgroundLoops<'a> {
     pub(crate) namespace: &'a Namespace,
@@ -24,7 +28,7 @@ impl BackgroundLoops<'_> {
     pub(crate) fn begin(&self, script: &str) {
         self.run(&format!(
             "(exec 8<> <(:); touch /tmp/loop-$BASHPID; while [ ! -e /tmp/end ]; do {script}; done; \
-             rm /tmp/loop-$BASHPID) >/dev/null 2>&1 &"
+             rm /tmp/loop-$BASHPID; printf {DETACHED} >/proc/self/comm) >/dev/null 2>&1 &"
         ));
     }
 

@@ -30,7 +30,7 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 
 pub(crate) use api::{field, volume_state};
-pub(crate) use background::{BackgroundLoops, find_split_brain};
+pub(crate) use background::{BackgroundLoops, DETACHED, find_split_brain};
 pub(crate) use cases::{Case, FAULTS, cases};
 pub(crate) use change::Running;
 pub(crate) use cluster::{

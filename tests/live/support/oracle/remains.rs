@@ -77,6 +77,7 @@ impl Remains {
         if !zombies.is_empty() {
             std::thread::sleep(REAPING_TIME);
         }
+        zombies.retain(|(zombie, _)| zombie.name != crate::support::DETACHED);
         for (zombie, pod) in zombies {
             if Process::read(&zombie.pid).is_some_and(|process| process.is_zombie) {
                 let name = format!("{} in {pod}", zombie.name);
