@@ -1,6 +1,6 @@
 """Traffic for the servers without a benchmark in bench.sh.
 
-A round connects anew, creates a topic, an index or the like, writes to it, and deletes older ones.
+A round opens a new connection, creates a topic, an index or the like, writes to it, and deletes older ones.
 The first argument is the kind of server, and ROUTE is its host.
 """
 import base64
