@@ -558,6 +558,25 @@ fn old_recovery_target_does_not_promote_a_rejoined_primary() {
 }
 
 #[test]
+fn no_data_is_lost_if_the_wal_ends_with_its_last_segment() {
+    let set = start_with_data();
+    let last = sql(&set, 0, "SELECT pg_walfile_name(pg_switch_wal())");
+    set.pods[0].sh(&format!(
+        "kill -STOP $(cat /server) $(grep -l writer /proc/[0-9]*/cmdline | cut -d/ -f3 | grep -vx $$)
+         cd $PGDATA/pg_wal && ls | sed -n '/^{last}$/,$p' | grep -x '[0-9A-F]*' | sed 1d | xargs rm -f"
+    ));
+    eventually("standbys with the whole segment", || {
+        let received = [1, 2].map(|standby| sql(&set, standby, "SELECT pg_last_wal_receive_lsn()"));
+        let is_complete = received.iter().all(|lsn| lsn.ends_with("000000"));
+        is_complete.then_some(()).ok_or(received.join(" "))
+    });
+    set.disconnect(0);
+    let loss = data_loss(&set.plan_failover(0, 1));
+    assert_eq!(loss.bytes, Known::Value(0));
+    assert_eq!(loss.transactions, Known::Value(0));
+}
+
+#[test]
 fn data_loss_is_unknown_if_the_failed_primary_is_on_another_timeline() {
     let set = start_with_data();
     set.pods[0].sh("touch $PGDATA/pg_wal/000000020000000000000009");

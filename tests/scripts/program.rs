@@ -292,7 +292,7 @@ impl StatefulSet {
                 &request.candidate,
             )
         }) {
-            outputs.push(self.start_probe(from, &probe, PROBE_TIMEOUT_SECONDS)());
+            outputs.push(self.start_probe(from, &probe, COMMAND_TIMEOUT_SECONDS)());
         }
         outputs
     }

@@ -23,10 +23,10 @@ dump() {
 # there may be more commits.
 count_commits() {
   start_lsn=$1
+  size=$(wc -c <"$wal_dir/$newest")
   log=$(dump "$start_lsn") || true
   # Unless segments are named, it reads their size from the header of any one, and a preallocated segment has none.
   case $log in *'WAL segment size'*)
-    size=$(wc -c <"$wal_dir/$newest")
     log=$(dump "$start_lsn" "$(printf %08X "$wal_timeline" "0x${start_lsn%/*}" $((0x${start_lsn#*/} / size)))" "$newest") || true
     ;;
   esac
@@ -37,5 +37,11 @@ count_commits() {
     rest=${rest#*' at '}
     case ${rest%%[!0-9A-F/]*} in ?*/?*) wal_end=${rest%%[!0-9A-F/]*} ;; esac
   done
-  case "$wal_message" in *'could not find a valid record after'*) wal_end=$start_lsn ;; esac
+  # After a switch of segments, the next one may not exist until something is written.
+  high=${newest#????????} && high=$((0x${high%????????})) low=$(((0x${newest#????????????????} + 1) * size))
+  high=$((high + (low >> 32))) low=$((low & 0xFFFFFFFF))
+  case "$wal_message" in
+    *'could not find a valid record after'*) wal_end=$start_lsn ;;
+    *"could not find file $(printf %08X "$wal_timeline" "$high" $((low / size)))"*) wal_end=$(printf %X/%X "$high" "$low") ;;
+  esac
 }
