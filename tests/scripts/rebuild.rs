@@ -5,6 +5,7 @@ use kubectl_stateful::engine::{Rebuild, RebuildRequest};
 use super::mysql::{self, MARIADB, MYSQL};
 use super::node::COMMAND_TIMEOUT_SECONDS;
 use super::postgres;
+use super::postgres_candidates::configure;
 use super::set::{StatefulSet, eventually};
 
 const LAST: usize = 2;
@@ -176,6 +177,21 @@ fn a_backup_of_mariadb_that_blocks_writes_is_cancelled() {
     let error = set.rejoin(LAST, &clone).unwrap_err();
     assert!(error.contains("has blocked other sessions"), "{error}");
     mysql::sql(&set, 0, "INSERT INTO shop.quick VALUES (2)");
+}
+
+#[test]
+fn postgres_is_cloned_with_the_login_in_the_password_file_of_a_standby() {
+    let mut set = postgres::start_with_data();
+    postgres::sql(&set, 0, r"ALTER ROLE replicator PASSWORD 'a:b\c d'");
+    set.pods[1].sh(
+        r"printf '%s\n' 'other:*:*:*:wrong' 'db-0.db:5432:replication:replicator:a\:b\\c d' >/tmp/pass
+          chown postgres /tmp/pass && chmod 600 /tmp/pass",
+    );
+    let conninfo = "host=db-0.db user=replicator application_name=db-1 passfile=/tmp/pass";
+    configure(&set, 1, &format!("primary_conninfo = '{conninfo}'"));
+    set.wait_until_all_replicate_from(0);
+    rebuild(&mut set);
+    assert_eq!(postgres::rows(&set, LAST), "100");
 }
 
 #[test]

@@ -75,8 +75,15 @@ pub(super) fn add_to_switchover<Details>(
         .interim_notes
         .extend(untested_logins_note(answers, switchover.probed_pods));
 
-    for (member, server) in switchover.replicas() {
-        promotion.before.extend(catch_up(member, server));
+    // A query may begin to block the candidate at any time, and clients would wait for its replay.
+    let candidate = &switchover.request.candidate;
+    promotion
+        .before
+        .extend(catch_up(candidate, switchover.candidate, 0));
+    for (member, server) in &switchover.siblings {
+        promotion
+            .before
+            .extend(catch_up(member, server, USUAL_CONFLICT_DELAY_MS));
     }
 }
 
@@ -85,9 +92,9 @@ pub(in crate::engines) fn in_failover<Details>(
     failover: &Failover<'_>,
     mut promotion: Promotion<Details>,
 ) -> Promotion<Details> {
-    promotion
-        .before
-        .extend(catch_up(&failover.request.candidate, failover.candidate));
+    let candidate = &failover.request.candidate;
+    let step = catch_up(candidate, failover.candidate, USUAL_CONFLICT_DELAY_MS);
+    promotion.before.extend(step);
     promotion.notes.extend(delay_notes(&failover.siblings));
     promotion
 }
@@ -99,7 +106,7 @@ pub(in crate::engines) fn catch_up_siblings(failover: &Failover<'_>) -> Vec<Step
     siblings.sort_by_key(|(_, server)| Reverse(server.replay_lsn));
     siblings
         .into_iter()
-        .filter_map(|(member, server)| catch_up(member, server))
+        .filter_map(|(member, server)| catch_up(member, server, USUAL_CONFLICT_DELAY_MS))
         .collect()
 }
 
@@ -179,14 +186,15 @@ pub(super) fn checkpoint(member: &MemberServer, server: &Server) -> Option<Step>
     Some(Step::idempotent(effect, undo, PREPARATION_TIMEOUT))
 }
 
-/// The step for a standby whose replay is blocked now, or may be blocked for long.
-fn catch_up(member: &MemberServer, server: &Server) -> Option<Step> {
+/// The step for a standby whose settings let queries block its replay for longer than
+/// `tolerated_ms`. The step itself looks for such queries, because they come and go.
+fn catch_up(member: &MemberServer, server: &Server, tolerated_ms: i64) -> Option<Step> {
     if server.is_delayed() || server.replay_paused == Some(true) {
         return None;
     }
     let setting = server.settings.max_standby_streaming_delay.as_deref()?;
-    let ends_queries_soon = (0..=USUAL_CONFLICT_DELAY_MS).contains(&setting.parse::<i64>().ok()?);
-    if ends_queries_soon && server.replay_blockers.is_none() {
+    // The value -1 means forever.
+    if (0..=tolerated_ms).contains(&setting.parse::<i64>().ok()?) {
         return None;
     }
 

@@ -3,21 +3,42 @@
 # checkpoint. If pg_wal is a link, its target is returned as a second word.
 primary_host=$1 primary_port=$2 standby_name=$3
 
+quote() { VALUE=$1 secret_sql <<'END'
+\set value `printf %s "$VALUE"`
+SELECT '''' || regexp_replace(:'value', '([''\\])', '\\\1', 'g') || '''';
+END
+}
+# Sets $secret to the password that the connection string $1 gets from its password file, if any.
+read_password_file() {
+  secret=
+  take_parameter password "$1" && [ -z "$parameter" ] || return 0
+  take_parameter host "$1" && login_host=$parameter
+  take_parameter user "$1" && login_user=$parameter
+  take_parameter passfile "$1" && [ -r "$parameter" ] || return 0
+  # shellcheck disable=SC2162 # that file escapes with backslashes too
+  while IFS=: read entry_host _ entry_database entry_user entry_password || [ -n "$entry_host" ]; do
+    case $entry_host in "$login_host" | '*') ;; *) continue ;; esac
+    case $entry_database in replication | '*') ;; *) continue ;; esac
+    case $entry_user in "$login_user" | '*') secret=$entry_password && return ;; esac
+  done <"$parameter"
+}
+
 sql -c CHECKPOINT
 current=$(sql -c 'SHOW primary_conninfo')
 # A server that has never been a standby has none, and neither has one whose template sets it for standbys only.
 if [ -z "$current" ]; then
-  quote() { VALUE=$1 secret_sql <<'END'
-\set value `printf %s "$VALUE"`
-SELECT '''' || regexp_replace(:'value', '([''\\])', '\\\1', 'g') || '''';
-END
-  }
   name=$(env_or_file POSTGRES_REPLICATION_USER POSTGRESQL_REPLICATION_USER REPLICATION_USER)
   secret=$(env_or_file POSTGRES_REPLICATION_PASSWORD POSTGRESQL_REPLICATION_PASSWORD REPLICATION_PASSWORD)
   if [ -z "$name" ]; then name=$user secret=${PGPASSWORD-}; fi
   name=$(quote "$name")
   secret=$(quote "$secret")
   current="user=$name password=$secret"
+fi
+# The file is not on the volume, or has no entry for the new host.
+read_password_file "$current"
+if [ -n "$secret" ]; then
+  secret=$(quote "$secret")
+  current="$current password=$secret"
 fi
 conninfo=$(rewrite_conninfo "$current" "host='$primary_host' hostaddr='' port='$primary_port' application_name='$standby_name'")
 if [ -z "$conninfo" ]; then failed "primary_conninfo is empty, a URI, or too long to be changed"; fi
