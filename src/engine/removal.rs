@@ -154,7 +154,8 @@ pub struct Removal {
     pub note: Option<String>,
     /// Steps while it is still running.
     pub before: Vec<Step>,
-    /// Checks, right before the pod is deleted, that a drained member still has no data.
+    /// Checks, right before the pod is deleted, that a drained member has got no data that
+    /// depends on it.
     pub still_empty: Option<Check>,
     /// Additional checks after its pod is deleted.
     pub removed_when: Vec<Check>,

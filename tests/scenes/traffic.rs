@@ -208,6 +208,23 @@ fn postgresql_writes_wal() {
     assert_survive(with_free_node, busy_postgres, &commands);
 }
 
+fn postgres_with_reports(call: &Call, moment: Moment) -> Option<Answer> {
+    let mut answer = postgres_answer(call, &[])?;
+    if let Ok(mut server) = serde_json::from_str::<Value>(&answer.stdout) {
+        server["settings"]["max_standby_streaming_delay"] = json!("30000");
+        if moment == Moment::After {
+            server["replay_blockers"] = json!([4711]);
+        }
+        answer.stdout = server.to_string();
+    }
+    Some(answer)
+}
+
+#[test]
+fn a_query_on_a_standby_begins_to_block_its_replay() {
+    assert_survive(postgres, postgres_with_reports, &["promote db --to 1"]);
+}
+
 #[test]
 fn the_pools_of_a_fallback_come_and_go() {
     let scene = poolers::with_sidecar(String::new());
@@ -327,6 +344,33 @@ fn a_topic_that_is_created_during_a_reassignment_is_moved_too() {
             "30s",
         ])
         .expect_exit(0);
+}
+
+/// Scales down while a topic with these replicas is created just after the broker was drained.
+fn scale_down_with_late_topic(replicas: &'static str, code: i32) -> Scene {
+    let scene = four_brokers();
+    let mut topics = vec![("old", "0,3")];
+    scene.exec(move |_, call| {
+        match call.args()[..] {
+            ["reassign", ..] => topics.iter_mut().for_each(|topic| topic.1 = "0,1"),
+            ["remove-throttle", ..] => topics.push(("late", replicas)),
+            _ => {}
+        }
+        let line = |(topic, replicas): &(&str, &str)| partition(topic, replicas, replicas);
+        broker(call, &topics.iter().map(line).collect::<Vec<_>>())
+    });
+    let line = "scale-down kafka --by 1 --throttle 1MiB --yes --timeout 60s";
+    let arguments: Vec<&str> = line.split(' ').collect();
+    scene.run(&arguments).expect_exit(code);
+    scene
+}
+
+#[test]
+fn a_topic_that_is_created_after_the_drain_stops_the_run_only_if_it_needs_the_broker() {
+    let replicas = |scene: Scene| scene.object("statefulsets/kafka")["spec"]["replicas"].clone();
+    assert_eq!(replicas(scale_down_with_late_topic("0,3", 0)), 3);
+    assert_eq!(replicas(scale_down_with_late_topic("3", 5)), 4);
+    assert_eq!(replicas(scale_down_with_late_topic("0,1,2,3", 5)), 4);
 }
 
 #[test]

@@ -203,7 +203,7 @@ fn drain(
     }
 
     // Even a broker that is empty now may have partitions when the steps run.
-    let [first, late] = reassign(admin, request.throttle, &targets, &racks, &original);
+    let [first, late, last] = reassign(admin, request.throttle, &targets, &racks, &original);
     let mut before = vec![request.when_safe(first), late];
     if request.throttle.is_some() {
         before = with_throttle_removal(admin, before);
@@ -211,9 +211,9 @@ fn drain(
     Removal {
         objections,
         before,
-        still_empty: Some(is_empty(admin)),
+        still_empty: Some(admin.check(BrokerState::Dispensable, "has no partition that needs it")),
         rejoined_when: vec![is_in_sync(admin)],
-        after: vec![unregister(admin)],
+        after: vec![unregister(admin), last],
         bytes_to_move: (!moved.is_empty())
             .then(|| Known::unknown("the size of its partitions is unknown")),
         drains_data: true,
@@ -342,16 +342,18 @@ fn is_in_sync(admin: &ClusterAdmin<'_>) -> Check {
     admin.check(BrokerState::InSync, "is in sync for all its partitions")
 }
 
-/// Moves the broker's partitions to the `targets`. That can take hours, in which Kafka places new
-/// topics on this broker too, so a second step moves those. The undo restores the `original`
-/// assignment.
+/// Moves the broker's partitions to the `targets`. The undo restores the `original` assignment.
+///
+/// Kafka places new topics on this broker until it is unregistered. A second step moves those that
+/// came during the first, which can take hours. A third, for the end of the run, replaces the broker
+/// in those of the last seconds.
 fn reassign(
     admin: &ClusterAdmin<'_>,
     throttle: Option<u64>,
     targets: &[u32],
     racks: &Racks<'_>,
     original: &str,
-) -> [Step; 2] {
+) -> [Step; 3] {
     let name = admin.name;
     let (rate, limit) = match throttle {
         Some(rate) => (
@@ -360,8 +362,8 @@ fn reassign(
         ),
         None => (String::new(), String::new()),
     };
-    let drain = |afterwards: &str| {
-        let mut operation = admin.operation(&DRAIN, &[&rate, afterwards]);
+    let drain = |rate: &str, afterwards: &str| {
+        let mut operation = admin.operation(&DRAIN, &[rate, afterwards]);
         for target in targets {
             let rack = racks.get(target).copied().unwrap_or_default();
             operation
@@ -375,7 +377,7 @@ fn reassign(
         format!(
             "move the partitions of {name} to other brokers (kafka-reassign-partitions){limit}"
         ),
-        drain("end"),
+        drain(&rate, "end"),
     );
     let move_back = admin.via.poll(
         format!("move the partitions back to {name}{limit}"),
@@ -388,16 +390,23 @@ fn reassign(
         ..Step::observed(move_away, is_empty(admin), undo, DRAIN_TIMEOUT)
     };
 
-    let move_late = admin.via.poll(
-        format!("move any partitions that were created on {name} meanwhile"),
-        drain("repeat"),
-    );
-    let undo = Undo::not_needed("new partitions may be on any broker");
-    let late = Step {
-        when: When::UnlessApplied,
-        ..Step::observed(move_late, is_empty(admin), undo, DRAIN_TIMEOUT)
+    let move_new = |description: String, rate: &str| {
+        let effect = admin.via.poll(description, drain(rate, "repeat"));
+        let undo = Undo::not_needed("new partitions may be on any broker");
+        Step {
+            when: When::UnlessApplied,
+            ..Step::observed(effect, is_empty(admin), undo, DRAIN_TIMEOUT)
+        }
     };
-    [first, late]
+    let late = move_new(
+        format!("move any partitions that were created on {name} meanwhile"),
+        &rate,
+    );
+    let last = move_new(
+        format!("replace {name} in any partitions that were created while it stopped"),
+        "",
+    );
+    [first, late, last]
 }
 
 /// Clients create and delete topics at any time, so a step lists the partitions when it runs.
@@ -581,10 +590,7 @@ fn unregister(admin: &ClusterAdmin<'_>) -> Step {
     let undo = Undo::NotNeeded {
         why: "it registers itself when it starts".to_owned(),
     };
-    Step {
-        ensures: vec![is_empty(admin)],
-        ..Step::idempotent(effect, undo, TIMEOUT)
-    }
+    Step::idempotent(effect, undo, TIMEOUT)
 }
 
 /// The checks of a removal. They are judged by the output of the other brokers.
@@ -592,6 +598,8 @@ fn unregister(admin: &ClusterAdmin<'_>) -> Step {
 #[serde(tag = "code", rename_all = "kebab-case")]
 pub(super) enum BrokerState {
     Empty,
+    /// Each of its partitions can get a new replica from another broker.
+    Dispensable,
     Settled,
     InSync,
     Unthrottled,
@@ -617,6 +625,17 @@ impl Condition for WithId<BrokerState> {
                 let left = partitions.iter().filter(|one| one.is_on(id)).count();
                 none_remaining(left, "partition", &format!("still on {pod}"))
                     .and(holds_if(moving == 0, why))
+            }),
+            BrokerState::Dispensable => partitions.map(|partitions| {
+                let others = probed_pods.except(pod).filter_map(ProbedPod::partitions);
+                let other_brokers = others.count();
+                let needs_it = |one: &&Partition<'_>| {
+                    one.in_sync.iter().all(|replica| *replica == id)
+                        || one.replicas.len() > other_brokers
+                };
+                let own = partitions.iter().filter(|one| one.is_on(id));
+                let left = own.filter(needs_it).count();
+                none_remaining(left, "partition", &format!("still on {pod}"))
             }),
             BrokerState::Settled => partitions.map(|partitions| {
                 none_remaining(

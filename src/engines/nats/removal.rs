@@ -6,7 +6,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::server::Answer;
+use super::server::Stream;
 use super::topology::{ProbedPods, read_pods, voting_group};
 use crate::engine::answer::identifier;
 use crate::engine::condition::{Condition, WithId};
@@ -14,6 +14,7 @@ use crate::engine::operation::Parameter::Word;
 use crate::engine::operation::operations;
 use crate::engine::removal::{ClusterAdmin, current_objections, holds_if, none_remaining};
 use crate::engine::script::change_argv;
+use crate::engine::shortage::SAFE_SIZE;
 use crate::engine::{MemberServer, ProbeAnswers, Removal, RemovalRequest};
 use crate::model::{Objection, Rule, Verdict};
 use crate::phrase::{count, few};
@@ -85,7 +86,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     Removal {
         objections,
         before: before.map(|step| request.when_safe(step)).collect(),
-        still_empty: Some(is_empty(&admin)),
+        still_empty: Some(check(&admin, ServerState::Dispensable, "no stream needs")),
         after: vec![remove_peer(&admin, &answer.server.name)],
         ..Removal::default()
     }
@@ -200,6 +201,9 @@ fn remove_peer(admin: &ClusterAdmin<'_>, server: &str) -> Step {
 #[serde(tag = "code", rename_all = "kebab-case")]
 pub(super) enum ServerState {
     Empty,
+    /// Its streams keep their majority without it, and get another replica at its `peer-remove`.
+    /// New streams are placed on it for as long as it runs.
+    Dispensable,
     NotLeader,
     Removed,
 }
@@ -209,20 +213,14 @@ impl Condition for WithId<ServerState> {
         let probed_pods = read_pods(answers.pods, answers.outputs);
         let group = voting_group(&probed_pods);
         match (&self.condition, group.members.value()) {
-            (ServerState::Empty, _) => match probed_pods.named(pod).map(|own| &own.server) {
-                Some(Ok(Answer {
-                    streams: Ok(streams),
-                    ..
-                })) => none_remaining(streams.len(), "stream", &format!("still on {pod}")),
-                Some(
-                    Ok(Answer {
-                        streams: Err(why), ..
-                    })
-                    | Err(why),
-                ) => Verdict::unknown(why.clone()),
-                None => Verdict::unknown(format!("pod {pod} not found")),
-            },
+            (ServerState::Empty, _) => has_no_stream(&probed_pods, pod, |_| true),
             (_, None) => Verdict::unknown("no response from the meta leader"),
+            (ServerState::Dispensable, Some(members)) => {
+                let replaceable = SAFE_SIZE..members.len();
+                has_no_stream(&probed_pods, pod, |stream| {
+                    !stream.has_leader() || !replaceable.contains(&stream.replica_count())
+                })
+            }
             (ServerState::NotLeader, Some(_)) => holds_if(!group.is_leader(pod), || {
                 format!("{pod} is still the meta leader")
             }),
@@ -232,5 +230,24 @@ impl Condition for WithId<ServerState> {
                 })
             }
         }
+    }
+}
+
+/// Whether a server lists no stream with this property.
+fn has_no_stream(
+    probed_pods: &ProbedPods<'_>,
+    pod: &str,
+    property: impl Fn(&&Stream) -> bool,
+) -> Verdict {
+    let Some(own) = probed_pods.named(pod) else {
+        return Verdict::unknown(format!("pod {pod} not found"));
+    };
+    let answer = own.server.as_ref();
+    match answer.and_then(|answer| answer.streams.as_ref()) {
+        Ok(streams) => {
+            let left = streams.iter().filter(property).count();
+            none_remaining(left, "stream", &format!("still on {pod}"))
+        }
+        Err(why) => Verdict::unknown(why.clone()),
     }
 }

@@ -171,6 +171,9 @@ fn removal_checks_are_judged_by_the_server_itself_and_the_meta_leader() {
         Verdict::Fails(Objection { kind: ObjectionKind::Transient, reason: why, .. })
             if why == "2 streams still on nats-3"
     ));
+    // Both have a single replica. The only stream on nats-1 has three.
+    assert!(judge("dispensable", "nats-3", &ALL).is(ObjectionKind::Transient));
+    assert_eq!(judge("dispensable", "nats-1", &ALL), Verdict::Holds);
     assert!(judge("empty", "nats-3", &ALL[..3]).is(ObjectionKind::Unknown));
     assert_eq!(
         judge("not-leader", "nats-1", &ALL),

@@ -172,6 +172,15 @@ impl Queue {
             })
     }
 
+    /// Whether the queue is on a node, and would have no majority without it.
+    pub(super) fn depends_on(&self, node: &str) -> bool {
+        let keeps_majority = |replicas: Replicas<'_>| {
+            let others = replicas.online.iter().filter(|online| *online != node);
+            is_majority(others.count(), replicas.members.len())
+        };
+        self.nodes().iter().any(|one| one == node) && !self.replicas().is_some_and(keeps_majority)
+    }
+
     /// Whether the queue accepts messages: a majority of its replicas is online, or its only node
     /// runs.
     pub(super) fn accepts_writes(&self, cluster: &ClusterView) -> bool {

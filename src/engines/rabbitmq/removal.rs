@@ -146,7 +146,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     let Some(admin) = request.admin(node) else {
         return Removal::refused(objections);
     };
-    let (shrink, after) = (shrink(&admin, queues), vec![forget(&admin)]);
+    let shrink = shrink(&admin, queues);
     if !cluster.is_running(node) {
         let undo = Undo::Impossible {
             why: text!("{} is not running", request.name),
@@ -170,7 +170,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         return Removal {
             objections,
             before,
-            after,
+            after: vec![forget(&admin)],
             stale_volume_reason,
             ..Removal::default()
         };
@@ -182,9 +182,9 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
             request.when_safe(disconnect_clients(&admin)),
             request.when_safe(leave(&admin)),
         ],
-        still_empty: Some(is_empty(&admin)),
+        still_empty: Some(is_dispensable(&admin)),
         rejoined_when: vec![is_serving(&admin)],
-        after,
+        after: vec![forget(&admin), shrink_new_queues(&admin)],
         drains_data: true,
         ..Removal::default()
     }
@@ -243,6 +243,10 @@ fn check_replicas(queues: impl Iterator<Item = Part>, remaining_nodes: usize) ->
 
 fn is_empty(admin: &ClusterAdmin<'_>) -> Check {
     admin.check(NodeState::Empty, "has no queues")
+}
+
+fn is_dispensable(admin: &ClusterAdmin<'_>) -> Check {
+    admin.check(NodeState::Dispensable, "has no queue that needs it")
 }
 
 fn is_serving(admin: &ClusterAdmin<'_>) -> Check {
@@ -324,6 +328,20 @@ fn shrink(admin: &ClusterAdmin<'_>, queues: &[Queue]) -> Step {
     )
 }
 
+/// New queues get a replica on the node until it has left, also in maintenance mode.
+fn shrink_new_queues(admin: &ClusterAdmin<'_>) -> Step {
+    let description = format!(
+        "remove {} from any queues that were declared meanwhile",
+        admin.name
+    );
+    let effect = run(admin, &SHRINK, &[], description);
+    let undo = Undo::not_needed("new queues may be on any node");
+    Step {
+        when: When::UnlessApplied,
+        ..Step::observed(effect, is_empty(admin), undo, TIMEOUT)
+    }
+}
+
 /// Puts the node into maintenance mode, so that clients reconnect to other nodes.
 fn disconnect_clients(admin: &ClusterAdmin<'_>) -> Step {
     let name = admin.name;
@@ -368,7 +386,7 @@ fn leave(admin: &ClusterAdmin<'_>) -> Step {
         TIMEOUT,
     );
     Step {
-        requires: vec![Check::StillEmpty(Box::new(is_empty(admin)))],
+        requires: vec![Check::StillEmpty(Box::new(is_dispensable(admin)))],
         ..step
     }
 }
@@ -413,6 +431,8 @@ pub(super) enum NodeState {
     Removed,
     Drained,
     Empty,
+    /// Each of its queues has a majority on the other nodes.
+    Dispensable,
     Serving,
 }
 
@@ -440,6 +460,13 @@ impl Condition for WithId<NodeState> {
                         "queue",
                         &format!("still on {pod}"),
                     )
+                }),
+            NodeState::Dispensable => others
+                .find_map(|probed| probed.details.queues.as_ref().ok())
+                .map(|queues| {
+                    let needs_it = |queue: &&Queue| queue.durable && queue.depends_on(node);
+                    let left = queues.iter().filter(needs_it).count();
+                    none_remaining(left, "queue", &format!("still on {pod}"))
                 }),
             NodeState::Serving => others
                 .find_map(|probed| Some((probed.server()?, probed.details.queues.as_ref().ok()?)))

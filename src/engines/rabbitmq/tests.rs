@@ -170,6 +170,7 @@ fn queue_replicas_are_removed_before_maintenance_mode_stops_them() {
             ("mq-0", format!("drain {node}")),
             ("mq-0", format!("leave {node}")),
             ("mq-0", format!("forget {node}")),
+            ("mq-0", format!("shrink {node}")),
         ]
     );
     let Undo::Reverse(reversal) = &removal.before[0].undo else {
@@ -241,6 +242,11 @@ fn removal_checks_are_judged_by_the_output_of_the_other_nodes() {
     assert_eq!(
         evaluate("empty", "cluster_status-healthy", "queues-healthy", 3),
         "4 queues still on mq-2"
+    );
+    // Only the classic queue has no replicas on the other nodes.
+    assert_eq!(
+        evaluate("dispensable", "cluster_status-healthy", "queues-healthy", 3),
+        "1 queue still on mq-2"
     );
     assert_eq!(
         evaluate("drained", "cluster_status-healthy", "queues-healthy", 3),

@@ -104,7 +104,6 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     let reconfigure = |description: String, shards: fn(&Move<'_>) -> Vec<ShardConfig>| {
         via.command(description, set_replicas(&moves, shards))
     };
-    let all = count(hosted.len(), "table");
     let restored = check(
         ServerState::Restored {
             tables: hosted.len().to_string(),
@@ -112,12 +111,12 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         "has its previous replicas again",
     );
     let restore = reconfigure(
-        format!("add the replicas of {all} on {pod} again (table_config)"),
+        format!("add the replicas on {pod} again (table_config)"),
         |one| one.table.shards.clone(),
     );
     let step = Step::observed(
         reconfigure(
-            format!("move the replicas of {all} from {pod} to other servers (table_config)"),
+            format!("move all replicas from {pod} to other servers (table_config)"),
             |one| one.after.clone(),
         ),
         check(ServerState::Empty, "has no replicas"),

@@ -183,7 +183,7 @@ fn replicas_move_to_other_servers_before_a_removal() {
     let argv = crate::engines::argv(operation).unwrap();
     assert_eq!(
         description,
-        "move the replicas of 1 table from s3 to other servers (table_config)"
+        "move all replicas from s3 to other servers (table_config)"
     );
     // Drivers encode `r.expr([r.db('rethinkdb').table('table_config').get(ID).update({shards:
     // [...]})])` like this.

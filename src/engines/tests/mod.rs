@@ -467,7 +467,7 @@ fn a_drained_member_is_checked_again_before_its_pod_is_deleted() {
             .flat_map(|step| &step.ensures)
             .find(is_empty);
         assert!(
-            waited_for.is_none() || waited_for == removal.still_empty.as_ref(),
+            waited_for.is_none() || removal.still_empty.is_some(),
             "{}",
             scene.engine.name
         );
