@@ -8,12 +8,15 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use futures_util::stream::{self, StreamExt};
+use itertools::Itertools;
 
 use super::probes::{PendingProbe, SharedTimeout, is_node_down, send_probes};
 use super::{Collected, Probing, ReadRequest, read_recipients, shared_passwords, skipped_gap};
 use crate::analyze::{Criteria, group_by_links};
 use crate::cluster::{Cluster, ClusterError};
-use crate::engine::{FirstLogin, separate_configurations};
+use crate::engine::{
+    FirstLogin, accounts_differ, remove_changing_accounts, separate_configurations,
+};
 use crate::engines;
 use crate::model::{
     ContainerName, Database, Gap, Namespace, NodeName, Pod, RecipientKind, Resource, Script,
@@ -241,10 +244,40 @@ pub(super) async fn probe_databases(
     .await
 }
 
+/// Sends the queries. The members are not read at the same instant, so a database whose members
+/// differ in their accounts is read again.
+async fn run_probes(
+    cluster: &Cluster,
+    request: &ReadRequest,
+    sets: &[Workload],
+    queries: Vec<PendingProbe>,
+) -> Snapshot {
+    let database_of: BTreeMap<&Uid, _> = sets
+        .iter()
+        .map(|set| (&set.meta.uid, (&set.meta.namespace, set.database_name())))
+        .collect();
+    let by_database = queries.iter().cloned().into_group_map_by(|query| {
+        let set = query.pod.meta.controller()?;
+        database_of.get(&set.uid)
+    });
+    let mut snapshot = Box::pin(send_with_logins(cluster, request, sets, queries)).await;
+
+    for members in by_database.into_values() {
+        let pods: BTreeSet<&Uid> = members.iter().map(|query| &query.pod.meta.uid).collect();
+        let outputs = snapshot.probes.iter();
+        let own = outputs.filter(|output| pods.contains(&output.pod_uid));
+        if accounts_differ(&own.collect_vec()) {
+            let later = Box::pin(send_with_logins(cluster, request, sets, members)).await;
+            remove_changing_accounts(&mut snapshot.probes, &later.probes);
+        }
+    }
+    snapshot
+}
+
 /// Sends the queries. Those without credentials are repeated with the password of another member.
 /// Those that have met a sentinel with a password are repeated with the pods that may get it: few
 /// databases need that list of all pods of their namespace.
-async fn run_probes(
+async fn send_with_logins(
     cluster: &Cluster,
     request: &ReadRequest,
     sets: &[Workload],

@@ -8,8 +8,8 @@ use super::first_login::NOTICE;
 use super::operation::Definition;
 use super::script::probe_argv;
 use crate::model::{
-    Answer, Applies, Configuration, ContainerName, Entry, EntryKey, Known, Pod, Probe, ProbeOutput,
-    Script, Workload,
+    Answer, Applies, Configuration, ContainerName, Entry, EntryKey, EntryKind, Known, Pod, Probe,
+    ProbeOutput, Script, Workload,
 };
 use crate::plan::Operation;
 
@@ -160,6 +160,64 @@ pub fn separate_configurations(outputs: &mut Vec<ProbeOutput>, key: &impl BuildH
         });
     }
     outputs.extend(separated);
+}
+
+/// Whether the members of one database, whose `outputs` these are, differ in accounts that no plan
+/// can carry. Such accounts replicate, so a client may only have changed one between two queries.
+pub fn accounts_differ(outputs: &[&ProbeOutput]) -> bool {
+    let texts = outputs.iter().filter_map(|output| text_of(output));
+    let configurations: Vec<Configuration> = texts.filter_map(parse).collect();
+    let Some((first, others)) = configurations.split_first() else {
+        return false;
+    };
+    let mut differences = others.iter().flat_map(|other| first.differences(other));
+    differences.any(|one| one.applies == Applies::Never && is_account(one.key.kind))
+}
+
+/// Removes the accounts that clients are changing from the configurations in `outputs`. `later` has
+/// a second answer of the members of one database.
+pub fn remove_changing_accounts(outputs: &mut [ProbeOutput], later: &[ProbeOutput]) {
+    let mut members = Vec::new();
+    let mut changing = BTreeSet::new();
+    for output in outputs.iter_mut().filter(|output| output.id == ID) {
+        let is_same = |other: &&ProbeOutput| other.id == ID && other.pod_uid == output.pod_uid;
+        let Some(second) = later.iter().find(is_same) else {
+            continue;
+        };
+        if let Some((before, after)) = text_of(output).zip(text_of(second)) {
+            let [before, after] = [before, after].map(|text| text.lines().collect::<BTreeSet<_>>());
+            let changed = before.symmetric_difference(&after);
+            changing.extend(changed.filter_map(|line| replicated_account(line)));
+        }
+        members.push(output);
+    }
+
+    for output in members {
+        if let Answer::Ended { stdout, .. } = &mut output.answer {
+            let is_changing =
+                |line| replicated_account(line).is_some_and(|n| changing.contains(&n));
+            let lines = stdout.split_inclusive('\n');
+            *stdout = lines.filter(|line| !is_changing(line)).collect();
+        }
+    }
+}
+
+fn is_account(kind: EntryKind) -> bool {
+    matches!(kind, EntryKind::User | EntryKind::Password)
+}
+
+/// The user name in a line, if that is about an account that no plan can carry.
+fn replicated_account(line: &str) -> Option<String> {
+    let [kind, name, _, applies, ..] = columns(line)?;
+    let is_named_only = applies.parse() == Ok(Applies::Never);
+    (is_named_only && is_account(kind.parse().ok()?)).then(|| name.to_owned())
+}
+
+fn text_of(output: &ProbeOutput) -> Option<&str> {
+    match &output.answer {
+        Answer::Ended { stdout, .. } if output.id == ID => Some(stdout),
+        Answer::Ended { .. } | Answer::Failed(_) => None,
+    }
 }
 
 fn with_digests(printed: &str, key: &impl BuildHasher) -> Option<String> {

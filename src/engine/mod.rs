@@ -39,7 +39,9 @@ use crate::plan::EngineCheck;
 pub(crate) use addition::Joining;
 pub use addition::{Addition, AdditionMethod, AdditionRequest, OldVolume};
 pub use clients::Trouble;
-pub use configuration::{Places, separate_configurations};
+pub use configuration::{
+    Places, accounts_differ, remove_changing_accounts, separate_configurations,
+};
 pub use fingerprint::Evidence;
 use fingerprint::Recognition;
 pub use first_login::FirstLogin;

@@ -21,6 +21,11 @@ fn configured_primary() -> Scene {
 }
 
 fn configured(of_primary: &'static str, of_replica: &'static str) -> Scene {
+    configured_by(move |is_primary| if is_primary { of_primary } else { of_replica }.to_owned())
+}
+
+/// `entries` is called for each query, with whether it goes to the primary.
+fn configured_by(mut entries: impl FnMut(bool) -> String + Send + 'static) -> Scene {
     let scene = Scene::new("db", "mysql:9", 3);
     scene.add(
         "services",
@@ -40,14 +45,26 @@ fn configured(of_primary: &'static str, of_replica: &'static str) -> Scene {
             .replace("read_only\tON", "read_only\tOFF")
             .replace("\nlogs\n", &format!("\n{events}logs\n"));
         if call.argv[2].contains("== configuration") {
-            let entries = if is_primary { of_primary } else { of_replica };
             answer += "\n== configuration\n";
-            answer += &entries.replace(' ', "\t");
+            answer += &entries(is_primary).replace(' ', "\t");
             answer += "== end\n";
         }
         prints(answer)
     });
     scene
+}
+
+#[test]
+fn accounts_that_come_and_go_are_no_difference_between_members() {
+    let mut queries = 0;
+    let scene = configured_by(move |is_primary| {
+        queries += 1;
+        let lasting = if is_primary { "unlogged" } else { "stray" };
+        format!("user guest{queries} volume never active 1\nuser {lasting} volume never active 1\n")
+    });
+    let plan = scene.plan(&PROMOTE).to_string();
+    let caveat = json!("NOT carried over: user stray and user unlogged").to_string();
+    assert!(plan.contains(&caveat) && !plan.contains("guest"), "{plan}");
 }
 
 #[test]
