@@ -585,7 +585,7 @@ impl PromoteCommand<'_> {
                 .change
                 .context
                 .ui
-                .progress(&format!("measuring unreplicated data on {}", pod.name));
+                .progress(&format!("comparing the log of {} with {to}", pod.name));
             collect::measure_data_loss(self.change.cluster, &mut snapshot, pod, &probe).await;
         }
         let now = (self.change.context.now)();

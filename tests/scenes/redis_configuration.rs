@@ -167,6 +167,24 @@ fn the_fix_for_the_taint_of_another_run_is_to_wait() {
 }
 
 #[test]
+fn the_taint_of_another_run_is_no_reason_to_leave_the_replica_down() {
+    let scene = redis(AS_STARTED, "");
+    let pod = scene.object("pods/redis-0");
+    let node = format!("nodes/{}", pod["spec"]["nodeName"].as_str().unwrap());
+    let promote = ["promote", "redis", "--to", "1", "--dry-run"];
+    for (key, stays_down) in [("kubectl-stateful.io/migrating-one", false), ("gpu", true)] {
+        let taint = json!({"key": key, "effect": "NoSchedule"});
+        scene.patch(&node, json!({"spec": {"taints": [taint]}}));
+        let plan = scene.run(&promote).expect_exit(0);
+        assert_eq!(
+            plan.contains("does not start again"),
+            stays_down,
+            "{plan:?}"
+        );
+    }
+}
+
+#[test]
 fn replicas_count_towards_maxclients() {
     let scene = redis("== connections\nconnected_clients:9\nmaxclients:10\n", "");
     let report = scene.status("redis");

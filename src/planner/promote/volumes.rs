@@ -127,10 +127,10 @@ impl<'a> VolumeExchange<'a> {
         };
         exchange.pairs = pair_volumes(situation, primary, candidate)
             .map_err(|objection| exchange.explain(objection))?;
+        // Writes have resumed when the candidate starts, so it can wait for another run.
+        let nodes = unreserved_nodes(situation);
         exchange.delay =
-            exchange.why_unschedulable(situation, &situation.snapshot.nodes, candidate, |pair| {
-                pair.of_primary.volume
-            });
+            exchange.why_unschedulable(situation, &nodes, candidate, |pair| pair.of_primary.volume);
         Ok(exchange)
     }
 
@@ -195,12 +195,7 @@ impl<'a> VolumeExchange<'a> {
         };
         let reason = reason_on(&situation.snapshot.nodes)?;
 
-        let mut unreserved = situation.snapshot.nodes.clone();
-        for node in &mut unreserved {
-            node.taints
-                .retain(|taint| !taint.key.starts_with(RELOCATION_TAINT));
-        }
-        if let Some(lasting) = reason_on(&unreserved) {
+        if let Some(lasting) = reason_on(&unreserved_nodes(situation)) {
             return Some(Rule::Target.permanent(lasting));
         }
         Some(Rule::Target.transient(reason).fix(
@@ -524,4 +519,14 @@ fn data_places<'s>(
             .map(|place| place.trim_end_matches('/'))
             .collect(),
     )
+}
+
+/// The nodes without the taints by which other runs reserve them for a moment.
+fn unreserved_nodes(situation: &Situation<'_>) -> Vec<Node> {
+    let mut nodes = situation.snapshot.nodes.clone();
+    for node in &mut nodes {
+        node.taints
+            .retain(|taint| !taint.key.starts_with(RELOCATION_TAINT));
+    }
+    nodes
 }
