@@ -250,30 +250,32 @@ impl Prober<'_> {
     }
 
     /// Sends equal queries one after the other until one succeeds, and returns its answer for each
-    /// of them.
+    /// of them. If none does, a member that was asked keeps its own failure.
     async fn ask(&self, queries: Vec<PendingProbe>) -> Vec<ProbeOutput> {
         let mut attempts = 0;
-        let mut last = None;
+        let mut answers = Vec::new();
         for query in &queries {
             let answer = self.send(query).await;
             // An obstacle, such as a container without free memory, is none of the cluster.
             if answer.is_ok() {
                 attempts += 1;
             }
-            let has_succeeded = matches!(answer, Ok(Answer::Ended { exit_code: 0, .. }));
-            last = Some(answer);
-            if has_succeeded || attempts == MAX_CLUSTER_ATTEMPTS {
+            if matches!(answer, Ok(Answer::Ended { exit_code: 0, .. })) {
+                answers = vec![answer];
+                break;
+            }
+            answers.push(answer);
+            if attempts == MAX_CLUSTER_ATTEMPTS {
                 break;
             }
         }
 
-        let Some(answer) = last else {
-            return Vec::new();
-        };
+        let for_the_others = answers.last().into_iter().cycle();
         let kept = |answer| within_budget(answer, &self.kept_bytes);
         queries
             .iter()
-            .map(|query| output(query, answer.clone().map(kept)))
+            .zip(answers.iter().chain(for_the_others))
+            .map(|(query, answer)| output(query, answer.clone().map(kept)))
             .collect()
     }
 

@@ -11,7 +11,7 @@ use super::change::{Change, ChangeArgs, warn_foreign};
 use super::journal_args::{JournalArgs, journal_failure, resume_hint, warn_unreadable_journals};
 use super::migrate::Migrations;
 use super::names::find_all;
-use super::plan_input::{find_database, find_workload};
+use super::plan_input::{find_database, find_workload, to_timeout};
 use crate::cluster::{Cluster, Scope, parse_duration};
 use crate::collect::read_statefulsets;
 use crate::execute::Interrupt;
@@ -50,7 +50,7 @@ pub struct Args {
 
 impl Args {
     fn probe_timeout(&self) -> Option<Timeout> {
-        Some(Timeout::seconds(self.probe_timeout?.as_secs().max(1)))
+        self.probe_timeout.map(to_timeout)
     }
 }
 
