@@ -183,7 +183,7 @@ fn brokers_with_throttles(scene: &Scene, mut is_throttled: bool) -> Arc<Mutex<Ve
                 [0, 1, 2].map(|id| (id, 100, 0, 5, if id == 0 { "Leader" } else { "Follower" }));
             prints(sections([("voters", voters(&all).as_str())]))
         }
-        ["reassign", _, plan, rate, _] => {
+        ["reassign", _, plan, rate] => {
             (is_throttled, copies) = (
                 true,
                 if plan.contains("[0,1,2]") {

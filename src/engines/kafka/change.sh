@@ -21,11 +21,10 @@ describe)
   ok "$topics"
   ;;
 reassign)
-  reassignment=$3 throttle=$4 afterwards=$5
+  reassignment=$3 throttle=$4
   write_plan "$reassignment"
   if [ -z "$partitions" ]; then ok; fi
   attempt tool kafka-reassign-partitions --reassignment-json-file "$plan" --additional --execute ${throttle:+--throttle "$throttle"}
-  if [ "$afterwards" = repeat ]; then again "its last partitions are being reassigned"; fi
   ;;
 remove-throttle)
   reassignment=$3

@@ -9,7 +9,7 @@ use super::answers::{self, Partition, ProbedPod, ProbedPods, Voter, read_pods, r
 use super::assignment::{self, Racks, count_racks};
 use super::topology::{controllers, in_sync};
 use crate::engine::condition::{Condition, WithId};
-use crate::engine::operation::Parameter::{self, Json, Number, OneOf, Optional, Text, Word};
+use crate::engine::operation::Parameter::{Json, Number, Optional, Text, Word};
 use crate::engine::operation::operations;
 use crate::engine::removal::{ClusterAdmin, holds_if, none_remaining, observed_undo, one_per_run};
 use crate::engine::script::change_argv;
@@ -34,14 +34,12 @@ const SCRIPT: &str = concat!(
     include_str!("change.sh")
 );
 
-const AFTERWARDS: Parameter = OneOf(&["end", "repeat"]);
-
 operations! {
-    /// The broker, the throttle, whether to repeat this until the broker is empty, and the other
-    /// brokers with their racks. It only lists the partitions: [`lookup`] makes a `REASSIGN` of it.
-    DRAIN = "kafka.drain" (Number, Optional(&Number), AFTERWARDS) [Number, Optional(&Text)]
+    /// The broker, the throttle, and the other brokers with their racks. It only lists the
+    /// partitions: [`lookup`] makes a `REASSIGN` of it.
+    DRAIN = "kafka.drain" (Number, Optional(&Number)) [Number, Optional(&Text)]
         => |args| change_argv(SCRIPT, &["describe", args[0]]);
-    REASSIGN = "kafka.reassign" (Number, Json, Optional(&Number), AFTERWARDS)
+    REASSIGN = "kafka.reassign" (Number, Json, Optional(&Number))
         => |args| change_argv(SCRIPT, &[&["reassign"], args].concat());
     /// It only lists the partitions: [`lookup`] makes a `REMOVE_THROTTLE` of it.
     UNTHROTTLE = "kafka.unthrottle" (Number) => |args| change_argv(SCRIPT, &["describe", args[0]]);
@@ -362,8 +360,8 @@ fn reassign(
         ),
         None => (String::new(), String::new()),
     };
-    let drain = |rate: &str, afterwards: &str| {
-        let mut operation = admin.operation(&DRAIN, &[rate, afterwards]);
+    let drain = |rate: &str| {
+        let mut operation = admin.operation(&DRAIN, &[rate]);
         for target in targets {
             let rack = racks.get(target).copied().unwrap_or_default();
             operation
@@ -377,35 +375,36 @@ fn reassign(
         format!(
             "move the partitions of {name} to other brokers (kafka-reassign-partitions){limit}"
         ),
-        drain(&rate, "end"),
+        drain(&rate),
     );
     let move_back = admin.via.poll(
         format!("move the partitions back to {name}{limit}"),
-        admin.operation(&REASSIGN, &[original, &rate, "end"]),
+        admin.operation(&REASSIGN, &[original, &rate]),
     );
     let undo = Undo::by(move_back, AppliedWhen::Idempotent, vec![is_in_sync(admin)]);
-    let first = Step {
+    // A wait for an empty broker would not end if a topic is created after the listing.
+    let one_pass = |effect, undo| Step {
         ensures: vec![admin.check(BrokerState::Settled, "has no partition that is moving")],
         when: When::UnlessApplied,
-        ..Step::observed(move_away, is_empty(admin), undo, DRAIN_TIMEOUT)
+        ..Step::observed(effect, is_empty(admin), undo, DRAIN_TIMEOUT)
     };
+    let first = one_pass(move_away, undo);
 
-    let move_new = |description: String, rate: &str| {
-        let effect = admin.via.poll(description, drain(rate, "repeat"));
-        let undo = Undo::not_needed("new partitions may be on any broker");
-        Step {
-            when: When::UnlessApplied,
-            ..Step::observed(effect, is_empty(admin), undo, DRAIN_TIMEOUT)
-        }
-    };
-    let late = move_new(
+    let undo = Undo::not_needed("new partitions may be on any broker");
+    let move_late = admin.via.poll(
         format!("move any partitions that were created on {name} meanwhile"),
-        &rate,
+        drain(&rate),
     );
-    let last = move_new(
+    let late = one_pass(move_late, undo.clone());
+
+    let replace = admin.via.poll(
         format!("replace {name} in any partitions that were created while it stopped"),
-        "",
+        drain(""),
     );
+    let last = Step {
+        when: When::UnlessApplied,
+        ..Step::observed(replace, is_empty(admin), undo, DRAIN_TIMEOUT)
+    };
     [first, late, last]
 }
 
@@ -429,7 +428,7 @@ fn lines_of(output: &str) -> String {
 
 fn with_assignment(drain: &Operation, output: &str) -> Result<Operation, String> {
     let parse = |id: &String| id.parse::<u32>().map_err(|_| "invalid broker ID");
-    let [broker, rate, afterwards, remaining @ ..] = &drain.arguments[..] else {
+    let [broker, rate, remaining @ ..] = &drain.arguments[..] else {
         return Err("too few arguments".to_owned());
     };
     let id = parse(broker)?;
@@ -460,7 +459,7 @@ fn with_assignment(drain: &Operation, output: &str) -> Result<Operation, String>
             .iter()
             .map(|(partition, replicas)| (*partition, replicas.as_slice())),
     );
-    Ok(REASSIGN.with(&[broker, &json, rate, afterwards]))
+    Ok(REASSIGN.with(&[broker, &json, rate]))
 }
 
 /// The tool removes the throttles of all brokers, and of the topics that it is given: at least one.

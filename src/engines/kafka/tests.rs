@@ -178,11 +178,11 @@ fn partitions_move_to_the_broker_with_the_fewest_and_undo_moves_them_back() {
         partition("r1", 1, "[3]"),
     ]);
     let drain = completed(&removal.before[0].effect, &dynamic_quorum());
-    assert_eq!(drain.arguments, ["3", &to, "", "end"]);
+    assert_eq!(drain.arguments, ["3", &to, ""]);
     let Undo::Reverse(undo) = &removal.before[0].undo else {
         panic!("a reversible step")
     };
-    assert_eq!(argv(&undo.effect), ["reassign", "3", &reversal, "", "end"]);
+    assert_eq!(argv(&undo.effect), ["reassign", "3", &reversal, ""]);
     assert_eq!(
         argv(&removal.before[2].effect),
         ["remove-controller", "3", "JEXY6aqzQY-32P5TStzaFg"]

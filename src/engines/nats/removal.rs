@@ -86,7 +86,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     Removal {
         objections,
         before: before.map(|step| request.when_safe(step)).collect(),
-        still_empty: Some(check(&admin, ServerState::Dispensable, "no stream needs")),
+        still_empty: Some(is_dispensable(&admin)),
         after: vec![remove_peer(&admin, &answer.server.name)],
         ..Removal::default()
     }
@@ -145,6 +145,10 @@ fn is_empty(admin: &ClusterAdmin<'_>) -> Check {
     check(admin, ServerState::Empty, "no streams are on")
 }
 
+fn is_dispensable(admin: &ClusterAdmin<'_>) -> Check {
+    check(admin, ServerState::Dispensable, "no stream needs")
+}
+
 fn step_down(admin: &ClusterAdmin<'_>) -> Step {
     let not_leader = check(admin, ServerState::NotLeader, "the meta leader is not");
     let description = format!(
@@ -170,7 +174,11 @@ fn drain(admin: &ClusterAdmin<'_>, own: &MemberServer, server: &str) -> Step {
     let undo = Undo::NotNeeded {
         why: "the streams keep their number of replicas".to_owned(),
     };
-    Step::observed(effect, is_empty(admin), undo, DRAIN_TIMEOUT)
+    // The command ends once no stream is left. Waiting would not move one that is created then.
+    Step {
+        ensures: vec![Check::StillEmpty(Box::new(is_dispensable(admin)))],
+        ..Step::observed(effect, is_empty(admin), undo, DRAIN_TIMEOUT)
+    }
 }
 
 fn remove_peer(admin: &ClusterAdmin<'_>, server: &str) -> Step {

@@ -175,6 +175,11 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
             ..Removal::default()
         };
     }
+    // Waiting would not remove the replica of a queue that is declared after the command.
+    let shrink = Step {
+        ensures: vec![Check::StillEmpty(Box::new(is_dispensable(&admin)))],
+        ..shrink
+    };
     Removal {
         objections,
         before: vec![

@@ -22,7 +22,7 @@ use crate::engine::{
 use crate::model::{
     Answer, Code, ContainerSpec, Known, Objection, Obstacle, Probe, Role, Rule, Severity, Verdict,
 };
-use crate::plan::{Check, EngineCheck};
+use crate::plan::{AppliedWhen, Check, EngineCheck};
 
 /// Reads a file with recorded output.
 pub(crate) fn recorded(path: &str) -> String {
@@ -460,18 +460,17 @@ fn a_drained_member_is_checked_again_before_its_pod_is_deleted() {
             remaining,
         );
         let is_empty =
-            |check: &&Check| matches!(check, Check::Engine(check) if check.code == "empty");
-        let waited_for = removal
-            .before
-            .iter()
-            .flat_map(|step| &step.ensures)
-            .find(is_empty);
+            |check: &Check| matches!(check, Check::Engine(check) if check.code == "empty");
+        let drains = removal.before.iter().any(|step| {
+            step.ensures.iter().any(is_empty)
+                || matches!(&step.applied_when, AppliedWhen::Observed(check) if is_empty(check))
+        });
         assert!(
-            waited_for.is_none() || removal.still_empty.is_some(),
+            !drains || removal.still_empty.is_some(),
             "{}",
             scene.engine.name
         );
-        drained += usize::from(waited_for.is_some());
+        drained += usize::from(drains);
     }
     assert!(drained >= 6, "only {drained} engines drain members");
 }
