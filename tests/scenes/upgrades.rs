@@ -376,6 +376,23 @@ fn a_service_that_a_refused_upgrade_has_changed_gets_its_pods_back() {
 }
 
 #[test]
+fn a_new_status_of_the_statefulset_needs_no_second_answer() {
+    let scene = before_upgrade();
+    let write_status = |time: &str| {
+        let entry = json!({"manager": "controller", "subresource": "status", "time": time});
+        let patch = json!({"metadata": {"managedFields": [entry]}});
+        scene.patch("statefulsets/db", patch);
+    };
+    write_status("2026-01-01T03:00:00Z");
+    let file = scene.file("upgrade.yaml", &relabelled());
+    let running = scene.start_on_terminal(&["recreate", "-f", &file]);
+    running.wait_for_text("[y/N]");
+    write_status("2026-01-01T03:01:00Z");
+    running.send_keys("y\r");
+    running.wait().expect_exit(0);
+}
+
+#[test]
 fn a_refused_statefulset_leaves_everything_as_it_was() {
     let scene = before_upgrade();
     let before = state(&scene);

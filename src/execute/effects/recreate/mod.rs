@@ -496,6 +496,10 @@ fn without_pod_template(set: &Stored<StatefulSet>, revision: &Stored<ControllerR
     );
     let mut manifest = json!({"metadata": metadata, "spec": set["spec"]});
     remove(&mut manifest, "/spec", "template");
+    // The entry of the controller changes whenever a pod gets ready, and it writes a new one.
+    if let Some(Value::Array(managers)) = manifest.pointer_mut("/metadata/managedFields") {
+        managers.retain(|entry| entry["subresource"] != "status");
+    }
 
     for (key, value) in manifest["metadata"]["annotations"]
         .as_object_mut()
