@@ -49,13 +49,25 @@ connections() {
   done
   echo "connections $number"
 }
+# Runs the subcommand. The nodes have different schema versions for a moment after each change, so that answer is asked for again.
+query() {
+  if [ "$subcommand" != describecluster ]; then run_nodetool "$subcommand"; return; fi
+  for _ in 1 2 3; do
+    description=$(run_nodetool describecluster)
+    code=$?
+    versions=$(printf '%s\n' "$description" | lines_like '*-????-????-????-????????????: *' | wc -l)
+    if [ "$code" != 0 ] || [ "$versions" -le 1 ]; then break; fi
+  done
+  printf '%s\n' "$description"
+  return "$code"
+}
 if [ "$subcommand" = info ]; then
   file=$(configuration)
   if [ -n "$file" ]; then authenticator "$file"; seeds "$file"; fi
   connections "$file"
 fi
 # The JVM prints its options on stderr; these lines are not errors.
-{ stderr=$(run_nodetool "$subcommand" 2>&1 >&3 3>&-); } 3>&1
+{ stderr=$(query 2>&1 >&3 3>&-); } 3>&1
 code=$?
 if [ "$code" -eq 0 ]; then echo end; fi
 case $code$stderr in [!0]*'Credentials required'*) no_credentials "JMX requires a login" ;; esac

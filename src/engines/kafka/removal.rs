@@ -343,8 +343,8 @@ fn is_in_sync(admin: &ClusterAdmin<'_>) -> Check {
 /// Moves the broker's partitions to the `targets`. The undo restores the `original` assignment.
 ///
 /// Kafka places new topics on this broker until it is unregistered. A second step moves those that
-/// came during the first, which can take hours. A third, for the end of the run, replaces the broker
-/// in those of the last seconds.
+/// came during the first, which can take hours. A third, for the end of the run, replaces the
+/// broker in those of the last seconds.
 fn reassign(
     admin: &ClusterAdmin<'_>,
     throttle: Option<u64>,
