@@ -562,8 +562,9 @@ fn no_data_is_lost_if_the_wal_ends_with_its_last_segment() {
     let set = start_with_data();
     let last = sql(&set, 0, "SELECT pg_walfile_name(pg_switch_wal())");
     set.pods[0].sh(&format!(
-        "kill -STOP $(cat /server) $(grep -l writer /proc/[0-9]*/cmdline | cut -d/ -f3 | grep -vx $$)
-         cd $PGDATA/pg_wal && ls | sed -n '/^{last}$/,$p' | grep -x '[0-9A-F]*' | sed 1d | xargs rm -f"
+        "writers=$(grep -l writer /proc/[0-9]*/cmdline | cut -d/ -f3 | grep -vx $$)
+         kill -STOP $(cat /server) $writers && cd $PGDATA/pg_wal
+         ls | sed -n '/^{last}$/,$p' | grep -x '[0-9A-F]*' | sed 1d | xargs rm -f"
     ));
     eventually("standbys with the whole segment", || {
         let received = [1, 2].map(|standby| sql(&set, standby, "SELECT pg_last_wal_receive_lsn()"));

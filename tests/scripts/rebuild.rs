@@ -183,10 +183,9 @@ fn a_backup_of_mariadb_that_blocks_writes_is_cancelled() {
 fn postgres_is_cloned_with_the_login_in_the_password_file_of_a_standby() {
     let mut set = postgres::start_with_data();
     postgres::sql(&set, 0, r"ALTER ROLE replicator PASSWORD 'a:b\c d'");
-    set.pods[1].sh(
-        r"printf '%s\n' 'other:*:*:*:wrong' 'db-0.db:5432:replication:replicator:a\:b\\c d' >/tmp/pass
-          chown postgres /tmp/pass && chmod 600 /tmp/pass",
-    );
+    set.pods[1].sh(r"echo 'other:*:*:*:wrong' >/tmp/pass
+          printf '%s\n' 'db-0.db:5432:replication:replicator:a\:b\\c d' >>/tmp/pass
+          chown postgres /tmp/pass && chmod 600 /tmp/pass");
     let conninfo = "host=db-0.db user=replicator application_name=db-1 passfile=/tmp/pass";
     configure(&set, 1, &format!("primary_conninfo = '{conninfo}'"));
     set.wait_until_all_replicate_from(0);
