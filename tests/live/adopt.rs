@@ -152,7 +152,7 @@ spec: {{volumeSnapshotClassName: {class}, source: {{persistentVolumeClaimName: d
 
 /// Starts an empty StatefulSet beside a Deployment that has the rows on `pvc/old`, and stops that
 /// as the book does.
-fn beside_former_deployment(test: &str, database: &Single) -> Namespace {
+pub(crate) fn beside_former_deployment(test: &str, database: &Single) -> Namespace {
     let manifest = database.manifest();
     let (_, set) = manifest.rsplit_once("---").expect("several objects");
     let claim = "      volumes: [{name: data, persistentVolumeClaim: {claimName: old}}]

@@ -5,9 +5,10 @@ use std::time::Duration;
 use crate::migrate::require_mover;
 use crate::mongodb::ReplicaSet;
 use crate::support::{
-    Clients, Namespace, PLAN_HAS_CHANGED, Running, load_image, proves, rows, workload,
+    Clients, Namespace, PLAN_HAS_CHANGED, Running, Single, edited, eventually, load_image, proves,
+    rows, workload,
 };
-use crate::{exchange, vault};
+use crate::{adopt, exchange, vault};
 
 /// `LIVE_THOUGHT_SECONDS` shortens it, to work on a test.
 fn thought() -> Duration {
@@ -30,23 +31,36 @@ fn think_about(namespace: &Namespace, clients: Clients, route: &str, commands: &
 
 #[track_caller]
 fn think_about_each(namespace: &Namespace, commands: &[&str]) {
-    require_mover();
     for line in commands {
-        // The members may still be recovering from the previous command.
-        namespace.job(&format!("{line} --dry-run"));
-        let mut running = Running::at_terminal(namespace, &[line]);
-        running.confirm_after(|| {
-            std::thread::sleep(thought());
-            namespace.until_traffic_flows();
-        });
-        running.wait_for_end_without(PLAN_HAS_CHANGED);
-        let result = running.end();
-        assert_eq!(result.code, 0, "{line}: {}", result.stderr);
-        proves(format!("{line}, after {:?} at the question", thought()));
-        namespace
-            .kubectl(&["uncordon", "node-1", "node-2", "node-3"])
-            .ok();
+        let running = confirm_after_thought(namespace, line);
+        assert_succeeds(namespace, line, running);
     }
+}
+
+#[track_caller]
+fn confirm_after_thought(namespace: &Namespace, line: &str) -> Running {
+    require_mover();
+    // The members may still be recovering from the previous command.
+    namespace.job(&format!("{line} --dry-run"));
+    let mut running = Running::at_terminal(namespace, &[line]);
+    running.confirm_after(|| think(namespace));
+    running
+}
+
+fn think(namespace: &Namespace) {
+    std::thread::sleep(thought());
+    namespace.until_traffic_flows();
+}
+
+#[track_caller]
+fn assert_succeeds(namespace: &Namespace, line: &str, mut running: Running) {
+    running.wait_for_end_without(PLAN_HAS_CHANGED);
+    let result = running.end();
+    assert_eq!(result.code, 0, "{line}: {}", result.combined());
+    proves(format!("{line}, after {:?} at the question", thought()));
+    namespace
+        .kubectl(&["uncordon", "node-1", "node-2", "node-3"])
+        .ok();
 }
 
 fn any_pod(namespace: &Namespace) -> String {
@@ -67,6 +81,64 @@ fn think_about_replication(namespace: &Namespace, kind: &'static str, set: &str,
     .map(|line| line.replace("SET", set));
     let commands = commands.each_ref().map(String::as_str);
     think_about(namespace, Clients::Bench(kind), route, &commands);
+}
+
+/// The commands that are the same for all engines, except for the way in which a member stops.
+fn think_about_upkeep(name: &str, kind: &'static str, set: &str) {
+    let manifest = workload(name);
+    let namespace = start(&format!("{set}-upkeep"), &manifest, set, 3);
+    let service = format!("  serviceName: {set}\n");
+    let parallel = format!("{service}  podManagementPolicy: Parallel\n");
+    let file = namespace.save(&edited(&manifest, &[(&service, &parallel)]));
+    let node = namespace.field(&format!("pod/{set}-0"), "{.spec.nodeName}");
+    let commands = [
+        format!("recreate -f {file}"),
+        format!("resize {set} --memory 160Mi"),
+        format!("drain {node}"),
+        format!("rollout {set} --hold"),
+    ];
+    let commands = commands.each_ref().map(String::as_str);
+    let route = format!("{set}-rw");
+    think_about(&namespace, Clients::Bench(kind), &route, &commands);
+
+    let debug = format!("debug {set}-0 --no-copy");
+    let mut running = confirm_after_thought(&namespace, &debug);
+    running.wait_for_output("is stopped, and starts");
+    running.answer("exit");
+    assert_succeeds(&namespace, &debug, running);
+
+    let annotation = r#"{"spec":{"template":{"metadata":{"annotations":{"release":"2"}}}}}"#;
+    namespace.patch(&format!("statefulset/{set}"), annotation);
+    think_about_each(&namespace, &[&format!("rollout {set}")]);
+}
+
+#[test]
+fn upkeep_of_postgresql() {
+    think_about_upkeep("postgres", "postgres", "db");
+}
+
+#[test]
+fn upkeep_of_mariadb() {
+    think_about_upkeep("mariadb", "mysql", "maria");
+}
+
+#[test]
+fn upkeep_of_redis() {
+    think_about_upkeep("redis", "redis", "redis");
+}
+
+#[test]
+fn adoption_by_mariadb() {
+    let namespace = adopt::beside_former_deployment("adopt-thought", &Single::MARIADB);
+    let variables = format!("ADMIN_PASSWORD={}", Single::PASSWORD);
+    namespace.start_traffic(Clients::Bench("mysql"), "db-0.db-hl", "db-0", &variables);
+    let line = "adopt db-0 --from pvc/old";
+    // The first question is about reading both volumes.
+    let mut running = confirm_after_thought(&namespace, line);
+    running.wait_for_output("run these 6 steps");
+    think(&namespace);
+    running.answer("y");
+    assert_succeeds(&namespace, line, running);
 }
 
 #[test]
@@ -192,6 +264,15 @@ fn nats() {
         "nats-0.nats",
         &commands,
     );
+    eventually("no stream lists the removed server", || {
+        let address = "http://127.0.0.1:8222/jsz?accounts=true&streams=true";
+        let streams = namespace.exec("nats-0", &["wget", "-qO-", address]).ok();
+        if streams.contains("nats-3") {
+            Err(streams)
+        } else {
+            Ok(())
+        }
+    });
 }
 
 #[test]

@@ -2,7 +2,7 @@
 # Traffic of pgbench, sysbench and redis-benchmark. A round opens a new connection, creates some tables, rows or keys, and deletes older ones.
 # The first argument is the kind of server, and ROUTE is its host. The oracle has no checksums of this data.
 set -euo pipefail
-ADMIN_PASSWORD=not-a-secret USER_PASSWORD=not-a-secret-of-traffic
+ADMIN_PASSWORD=${ADMIN_PASSWORD-not-a-secret} USER_PASSWORD=not-a-secret-of-traffic
 table=t${EPOCHREALTIME/./}
 
 postgres() {

@@ -41,7 +41,7 @@ def cassandra():
 
     with Cluster([ROUTE], protocol_version=5) as cluster:
         session = cluster.connect()
-        replication = "{'class': 'SimpleStrategy', 'replication_factor': 2}"
+        replication = "{'class': 'SimpleStrategy', 'replication_factor': 3}"
         session.execute(f"CREATE KEYSPACE IF NOT EXISTS shop WITH replication = {replication}")
         session.execute(f"CREATE TABLE shop.{NEW} (n int PRIMARY KEY)")
         session.execute(f"INSERT INTO shop.{NEW} (n) VALUES (1)")
