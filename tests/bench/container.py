@@ -7,7 +7,6 @@ The memory is the anonymous memory of all processes that the command has started
 the largest of the runs counts.
 """
 
-import os
 import statistics
 import subprocess
 import sys
@@ -15,7 +14,6 @@ import time
 from pathlib import Path
 
 RUNS = 3
-PAGE_BYTES = os.sysconf("SC_PAGE_SIZE")
 
 
 def find_group(container):
@@ -44,11 +42,12 @@ def has_parent_in(process, others):
 
 
 def anonymous_bytes(process):
+    """Pages that a subshell shares with its parent count once, as they do for the memory limit."""
     try:
-        _, resident, shared, *_ = Path(f"/proc/{process}/statm").read_text().split()
-    except (OSError, ValueError):
+        _, found, rest = Path(f"/proc/{process}/smaps_rollup").read_text().partition("Pss_Anon:")
+    except OSError:
         return 0
-    return (int(resident) - int(shared)) * PAGE_BYTES
+    return int(rest.split()[0]) * 1024 if found else 0
 
 
 def run_once(group, command):
