@@ -460,17 +460,29 @@ fn a_drained_member_is_checked_again_before_its_pod_is_deleted() {
             remaining,
         );
         let is_empty =
-            |check: &Check| matches!(check, Check::Engine(check) if check.code == "empty");
-        let drains = removal.before.iter().any(|step| {
-            step.ensures.iter().any(is_empty)
-                || matches!(&step.applied_when, AppliedWhen::Observed(check) if is_empty(check))
-        });
-        assert!(
-            !drains || removal.still_empty.is_some(),
-            "{}",
-            scene.engine.name
-        );
-        drained += usize::from(drains);
+            |check: &&Check| matches!(check, Check::Engine(check) if check.code == "empty");
+        let mut checks = Vec::new();
+        for step in &removal.before {
+            checks.extend(&step.ensures);
+            if let AppliedWhen::Observed(check) = &step.applied_when {
+                checks.push(check);
+            }
+        }
+        let Some(Check::Engine(waited_for)) = checks.into_iter().find(is_empty) else {
+            continue;
+        };
+        let name = scene.engine.name;
+        let Some(Check::Engine(repeated)) = &removal.still_empty else {
+            panic!("{name}");
+        };
+        // These place new data on a drained member, and replace it there at the end.
+        if ["kafka", "nats", "rabbitmq"].contains(&name) {
+            assert_eq!(repeated.code, "dispensable", "{name}");
+            assert_eq!(repeated.params, waited_for.params, "{name}");
+        } else {
+            assert_eq!(repeated, waited_for, "{name}");
+        }
+        drained += 1;
     }
     assert!(drained >= 6, "only {drained} engines drain members");
 }
