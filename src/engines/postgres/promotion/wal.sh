@@ -37,11 +37,11 @@ count_commits() {
     rest=${rest#*' at '}
     case ${rest%%[!0-9A-F/]*} in ?*/?*) wal_end=${rest%%[!0-9A-F/]*} ;; esac
   done
-  # After a switch of segments, the next one may not exist until something is written.
+  case "$wal_message" in *'could not find a valid record after'*) wal_end=$start_lsn ;; esac
+  # After a switch of segments, the next one may not exist until something is written. An empty file does not tell their size.
+  [ "$size" -gt 0 ] || return 0
   high=${newest#????????} && high=$((0x${high%????????})) low=$(((0x${newest#????????????????} + 1) * size))
   high=$((high + (low >> 32))) low=$((low & 0xFFFFFFFF))
-  case "$wal_message" in
-    *'could not find a valid record after'*) wal_end=$start_lsn ;;
-    *"could not find file $(printf %08X "$wal_timeline" "$high" $((low / size)))"*) wal_end=$(printf %X/%X "$high" "$low") ;;
-  esac
+  next_segment=$(printf %08X "$wal_timeline" "$high" $((low / size)))
+  case "$wal_message" in *"could not find file $next_segment"*) wal_end=$(printf %X/%X "$high" "$low") ;; esac
 }
