@@ -12,8 +12,8 @@ mod tests;
 use crate::analyze::report::{MergedFinding, Report};
 use crate::analyze::{Criteria, analyze};
 use crate::model::{
-    Call, Change, Code, Command, FindingRef, Remedy, Request, Rule, RunState, Severity, Snapshot,
-    Uid,
+    Call, Change, Code, Command, FindingRef, PodName, Remedy, Request, Rule, RunState, Severity,
+    Snapshot, Uid,
 };
 use crate::phrase::{Text, text};
 
@@ -64,6 +64,7 @@ pub fn check_commands(
     let is_failover_blocked = runs
         .clone()
         .any(|run| run.state.blocks_changes() && !run.yields_to_failover);
+    let not_started = runs.clone().find_map(|run| run.not_started.as_ref());
     let has_unfinished_run = runs.map(|run| run.state).any(RunState::blocks_changes);
     let mut objections = reports
         .iter()
@@ -88,6 +89,7 @@ pub fn check_commands(
                 all: &all,
                 has_unfinished_run,
                 is_failover_blocked,
+                not_started,
                 may_start_second_primary,
             }
             .check(finding);
@@ -118,6 +120,8 @@ struct Checker<'a> {
     has_unfinished_run: bool,
     /// Whether that run blocks a failover, too.
     is_failover_blocked: bool,
+    /// The member that `debug` may repair all the same.
+    not_started: Option<&'a PodName>,
     /// Whether a member that is down may be the former primary.
     may_start_second_primary: bool,
 }
@@ -209,6 +213,9 @@ impl Checker<'_> {
                 return None;
             }
             Call::Plugin(_, Request::Failover(_)) if !self.is_failover_blocked => return None,
+            Call::Plugin(_, Request::Debug { pod, .. }) if Some(pod) == self.not_started => {
+                return None;
+            }
             Call::Plugin(..) => {
                 let why =
                     "not before the unfinished run has ended, or is closed with `undo --abandon`";

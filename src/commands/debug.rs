@@ -100,13 +100,15 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         overrides: args.allow.overrides(),
     };
 
+    let mut journals = context
+        .journals(cluster, workload, &change.args.journal_args)
+        .await;
+    journals.debugged = Some(member.clone());
+
     let mut alternatives = Vec::new();
     let may_ask = !args.no_copy && change.needs_confirmation() && context.ui.can_ask();
     if args.copy || may_ask {
         // No question comes before a refusal.
-        let journals = context
-            .journals(cluster, workload.clone(), &change.args.journal_args)
-            .await;
         change.ensure_no_unfinished_run(&journals, None).await?;
         let snapshot = Box::pin(input.read(context, cluster, &criteria)).await?;
         let situation = input.situation(&snapshot, &criteria)?;
@@ -140,7 +142,8 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         let snapshot = input.read(context, cluster, &criteria).await?;
         plan_for(&snapshot, &request)
     };
-    let mut result = Box::pin(change.plan_and_run(workload, &request.overrides, build_plan)).await;
+    let mut result =
+        Box::pin(change.plan_and_run_in(journals, &request.overrides, build_plan)).await;
     if let Err(failure) = &mut result
         && request.copy.is_some()
         && !context.shell.has_started.get()

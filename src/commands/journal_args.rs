@@ -77,6 +77,7 @@ impl Context {
             author,
             now: self.now,
             take_over: journal_args.take_over,
+            debugged: None,
         }
     }
 }
@@ -198,7 +199,7 @@ pub(super) fn undo_hint(workload: &WorkloadRef, location: JournalLocation) -> Te
 }
 
 /// The hint for closing a run that can be neither continued nor undone.
-fn abandon_hint(workload: &WorkloadRef, location: JournalLocation) -> Text {
+pub(super) fn abandon_hint(workload: &WorkloadRef, location: JournalLocation) -> Text {
     text!(
         "or abandon its remaining steps with {}",
         command("undo --abandon", workload, location)

@@ -728,10 +728,11 @@ async fn select_run(
 
     let chosen = match id {
         Some(id) => found.runs.iter().find(|stored| stored.id == id),
+        // A `debug` may have followed the unfinished run.
         None => found
-            .runs
-            .iter()
-            .rev()
+            .unfinished()
+            .into_iter()
+            .chain(found.runs.iter().rev())
             .find(|stored| stored.run.as_ref().map_or(true, &is_eligible)),
     };
     let chosen = chosen.ok_or_else(|| {
@@ -774,5 +775,6 @@ async fn select_run(
         return Err(none(format!("run {} cannot be {action}{why}", chosen.id)));
     }
     journals.location = chosen.location;
+    journals.debugged = run.plan.debug_target().map(|target| target.member.clone());
     Ok(run)
 }

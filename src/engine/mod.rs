@@ -61,7 +61,7 @@ pub use rebuild::{Rebuild, RebuildRequest};
 pub use recovery::{DataPlace, EMPTY, Recovering, Recovery, Start, Survivor};
 pub(crate) use removal::RemovalMethod;
 pub use removal::{ProbeAnswers, Removal, RemovalRequest};
-pub use restart::{Maintenance, Restart};
+pub use restart::{Maintenance, Restart, StopRequest};
 pub use shortage::blockers;
 pub use transfer::{LeaderTransfer, Leadership, Transfer, TransferRequest};
 pub use upgrade::Compatibility;

@@ -58,9 +58,8 @@ pub struct FailoverManager {
     pub stays_primary: fn(&MemberServer) -> Vec<Check>,
     /// Whether a repair may promote a member if all of them are replicas.
     pub accepts_repair: fn(&ProbeAnswers<'_>) -> bool,
-    /// Returns the steps that make it forget pods that no longer exist; with `true` also if it
-    /// lists none yet.
-    pub forget_former_pods: fn(&ProbeAnswers<'_>, bool) -> Vec<Step>,
+    /// Returns the steps that make it forget pods that no longer exist.
+    pub forget_former_pods: fn(&ProbeAnswers<'_>) -> Vec<Step>,
     /// The hint for a failover that is refused because too few members are up.
     pub quorum_loss_hint: fn(&ProbeAnswers<'_>) -> Option<&'static str>,
 }
@@ -72,7 +71,7 @@ impl FailoverManager {
         check_no_other: |_| None,
         stays_primary: |_| Vec::new(),
         accepts_repair: |_| false,
-        forget_former_pods: |_, _| Vec::new(),
+        forget_former_pods: |_| Vec::new(),
         quorum_loss_hint: |_| None,
     };
 }

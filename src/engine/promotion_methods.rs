@@ -4,7 +4,7 @@ use super::{
     DataLoss, FailedPrimary, HelperTask, MemberServer, ProbeAnswers, PromotionRequest, Redirect,
     SwitchoverPath,
 };
-use crate::model::{Objection, Rule};
+use crate::model::{Objection, PodName, Rule};
 use crate::phrase::Text;
 use crate::plan::{Check, Step, Summary};
 
@@ -65,11 +65,20 @@ pub struct Promotion<Details> {
     /// Whether the log of the new primary begins with the promotion, so that a replica which is
     /// left out cannot catch up later.
     pub starts_new_log: bool,
+    /// The check that the candidate still has its data, if the other members resync from it. It
+    /// must pass until the end of the run.
+    pub keeps_data: Option<Check>,
     /// The parts that only one method has.
     pub details: Details,
 }
 
 impl<Details: Default> Promotion<Details> {
+    /// Whether the engine replaces the pod of a member.
+    pub(crate) fn deletes_pod(&self, member: &PodName) -> bool {
+        let mut steps = self.fence.iter().chain(&self.promote).chain(&self.after);
+        steps.any(|step| step.effect.deletes_pod(member))
+    }
+
     pub(crate) fn refused(objections: Vec<Objection>) -> Self {
         Self {
             objections,

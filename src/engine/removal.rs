@@ -44,6 +44,7 @@ pub(crate) enum RemovalMethod {
 }
 
 /// The removal of a member.
+#[derive(Clone)]
 pub struct RemovalRequest<'a> {
     pub workload: &'a Workload,
     /// The pod to be removed.

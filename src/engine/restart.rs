@@ -3,20 +3,13 @@
 use super::{MemberServer, ProbeAnswers, RemovalRequest};
 use crate::model::{Objection, PodName};
 use crate::phrase::Text;
-use crate::plan::{Check, Step};
+use crate::plan::{Check, Returns, Step};
 
 /// An engine's part of a restart or migration.
 pub struct Restart {
-    /// Plans the steps around a short downtime, after which the member restarts on another node
-    /// with its volumes. Excludes the member's own shutdown handling, and does not check that it is
-    /// safe to stop.
-    pub maintenance: fn(&ProbeAnswers<'_>, &RemovalRequest<'_>) -> Maintenance,
-    /// Plans the step that takes a member out of service before a restart, if its shutdown does not
-    /// do that. A new pod serves again.
-    pub drain: fn(&ProbeAnswers<'_>, &MemberServer) -> Option<Step>,
-    /// Plans the steps for a member that is ready again: they check its data, or make its replicas
-    /// reconnect.
-    pub reconnect: fn(&ProbeAnswers<'_>, &RemovalRequest<'_>) -> Vec<Step>,
+    /// Plans the engine's steps around a downtime of a member, whichever command causes it. It does
+    /// not check that the other members can do without it.
+    pub maintenance: fn(&ProbeAnswers<'_>, &StopRequest<'_>) -> Maintenance,
     /// Why the other members may lose data if a member whose node is down starts again with its
     /// volumes.
     pub risk: fn(&ProbeAnswers<'_>, &PodName) -> Option<String>,
@@ -33,13 +26,29 @@ impl Restart {
     /// The stop signal is enough, and the other members only wait.
     pub(crate) const PLAIN: Self = Self {
         maintenance: |_, _| Maintenance::default(),
-        drain: |_, _| None,
-        reconnect: |_, _| Vec::new(),
         risk: |_, _| None,
         note: None,
         member_notes: |_, _| Vec::new(),
         shutdown: None,
     };
+}
+
+/// The downtime for which an engine plans its [`Maintenance`].
+pub struct StopRequest<'a> {
+    /// The member that stops, and the others.
+    pub member: RemovalRequest<'a>,
+    pub returns: Returns,
+    /// Whether writes are down already. A step that only shortens the shutdown gains nothing then.
+    pub is_failover: bool,
+}
+
+impl StopRequest<'_> {
+    /// The server that stops, if a command can run in it.
+    pub(crate) fn server(&self, answers: &ProbeAnswers<'_>) -> Option<MemberServer> {
+        let mut pods = answers.pods.iter();
+        self.member
+            .own_server(pods.find(|pod| pod.name() == self.member.name)?)
+    }
 }
 
 /// An engine's steps around a short downtime of a member: its pod is deleted, and a new one mounts
@@ -50,11 +59,29 @@ pub struct Maintenance {
     pub objections: Vec<Objection>,
     /// Steps that write large files. A migration runs them before its copy.
     pub early: Vec<Step>,
-    /// Steps before it is taken down.
+    /// Steps before it is taken down, while it still serves.
     pub before: Vec<Step>,
-    /// Checks that the member has rejoined. Its pod may become ready only after the steps in
+    /// The step that takes it out of service, if its shutdown does not do that. A new pod serves
+    /// again.
+    pub drain: Option<Step>,
+    /// Checks that the member has rejoined, if its pod may become ready only after the steps in
     /// `after`.
     pub rejoined_when: Vec<Check>,
-    /// Steps after it has rejoined.
+    /// Steps that check the data with which it has started.
+    pub verify: Vec<Step>,
+    /// Steps that make its replicas connect before their next retry.
+    pub reconnect: Vec<Step>,
+    /// Steps that revert those in `before`.
     pub after: Vec<Step>,
+    /// Steps that make the other members forget its former pod.
+    pub clean_up: Vec<Step>,
+}
+
+impl Maintenance {
+    pub(crate) fn draining(drain: Option<Step>) -> Self {
+        Self {
+            drain,
+            ..Self::default()
+        }
+    }
 }

@@ -17,8 +17,8 @@ use crate::engine::voting_group::{
     MemberReport, RaftRole, RoleNames, VoterRemoval, VotingGroup, VotingMember, host,
 };
 use crate::engine::{
-    AdditionMethod, Engine, Joining, LeaderTransfer, Leadership, MemberServer, ProbeAnswers,
-    RemovalMethod, Restart, Resync, Transfer, TransferRequest,
+    AdditionMethod, Engine, Joining, LeaderTransfer, Leadership, Maintenance, MemberServer,
+    ProbeAnswers, RemovalMethod, Restart, Resync, StopRequest, Transfer, TransferRequest,
 };
 use crate::model::{
     Call, Code, Command, Finding, Known, Objection, Pod, PodName, ProbeOutput, Role, Rule,
@@ -105,7 +105,7 @@ pub(super) const ENGINE: Engine = Engine {
     }),
     leader_transfer: LeaderTransfer::StepDown(transfer),
     restart: Restart {
-        drain,
+        maintenance: |answers, request| Maintenance::draining(drain(answers, request)),
         ..Restart::PLAIN
     },
     is_verified: true,
@@ -278,7 +278,8 @@ fn transfer(
 
 /// After a stop signal alone, the election sometimes takes half a minute. Without a token, or a
 /// standby, that has to do.
-fn drain(answers: &ProbeAnswers<'_>, server: &MemberServer) -> Option<Step> {
+fn drain(answers: &ProbeAnswers<'_>, request: &StopRequest<'_>) -> Option<Step> {
+    let server = &request.server(answers)?;
     answers
         .topology
         .members

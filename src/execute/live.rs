@@ -38,8 +38,9 @@ use crate::model::{
 };
 use crate::phrase::{Quote, Text, kubectl, text};
 use crate::plan::{
-    BoundVolume, DebugStage, DebugTarget, Effect, EndpointTarget, Goal, HELPER_INPUT, HelperPod,
-    HelperVolumes, ObjectRef, Operation, Plan, Process, Relocation, RequiredReads, Stage, Timeout,
+    Adoption, AdoptionStage, BoundVolume, DebugStage, DebugTarget, Effect, EndpointTarget,
+    HELPER_INPUT, HelperPod, HelperVolumes, ObjectRef, Operation, Plan, Process, Relocation,
+    RequiredReads, Stage, Step, Timeout,
 };
 use crate::planner::Awaited;
 use crate::{engines, planner};
@@ -254,9 +255,7 @@ impl<'a> LiveCluster<'a> {
                 self.delete_helper_pod(helper, member).await
             }
 
-            Effect::Adopt(effect) => {
-                require_done(Box::pin(adoption::advance(self.hold(&effect.member), effect)).await?)
-            }
+            Effect::Adopt(effect) => Box::pin(self.adopt(effect)).await,
             Effect::Rebind(rebinding) => require_done(
                 Box::pin(replacement::rebind(self.hold(&rebinding.member), rebinding)).await?,
             ),
@@ -522,7 +521,7 @@ impl<'a> LiveCluster<'a> {
         )
         .await?;
 
-        if self.plan.goal.new_primary().is_some() && grace_seconds > 1 {
+        if grace_seconds > 1 {
             self.evictions.borrow_mut().push(Eviction::begin(
                 pod.clone(),
                 Duration::from_secs(grace_seconds.into()),
@@ -640,6 +639,36 @@ impl<'a> LiveCluster<'a> {
             ));
             self.shut_down_evicted(&snapshot).await;
         }
+        Ok(())
+    }
+
+    async fn adopt(&self, effect: &Adoption) -> Result<(), SendError> {
+        let progress = Box::pin(adoption::advance(self.hold(&effect.member), effect)).await?;
+        if effect.stage == AdoptionStage::Stop {
+            Box::pin(self.shut_down(&effect.member)).await?;
+        }
+        require_done(progress)
+    }
+
+    /// Treats the terminating pod of a member like one that this run has evicted.
+    async fn shut_down(&self, member: &PodName) -> Result<(), ClusterError> {
+        let reads = RequiredReads {
+            pods: true,
+            ..RequiredReads::default()
+        };
+        let snapshot = Box::pin(self.observe(reads)).await?;
+        for (set, pod) in collect::members(&snapshot) {
+            let mut evictions = self.evictions.borrow_mut();
+            let is_stopping = pod.meta.deleting.is_some() && !pod.is_held_down();
+            if pod.name() == *member
+                && is_stopping
+                && !evictions.iter().any(|known| known.is_of(pod))
+            {
+                let grace = Duration::from_secs(set.grace_seconds().into());
+                evictions.push(Eviction::begin(ObjectRef::of(&pod.meta), grace));
+            }
+        }
+        self.shut_down_evicted(&snapshot).await;
         Ok(())
     }
 
@@ -899,9 +928,10 @@ impl<'a> LiveCluster<'a> {
 
     async fn delete_helper_pod(&self, name: &str, member: &PodName) -> Result<(), SendError> {
         let report = helper::report(self.cluster, &self.plan.workload, name).await?;
+        let records_position = |step: &Step| matches!(&step.effect, Effect::RunHelperPod(helper) if helper.records_position);
         // A recovery shows the reported positions in a table instead, and `adopt` has its plan.
         if let Some(report) = report
-            && self.plan.goal != Goal::ReadPositions
+            && !self.plan.steps().any(records_position)
             && VolumeContent::parse(&report).is_none()
         {
             let line = format!("volumes of {member}: {}", Quote::from(report));

@@ -266,8 +266,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
     ) -> Result<Next, StopReason> {
         let started = Instant::now();
         if self.plan.max_downtime.is_some()
-            && let Some(downtime) = self.plan.downtime()
-            && *downtime.start() < index
+            && self.plan.stop_step().is_some_and(|stop| stop < index)
         {
             self.down_since.get_or_insert_with(Stopwatch::start);
         }

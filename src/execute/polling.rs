@@ -309,9 +309,8 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
     /// The limit of the downtime, if this step counts towards it. After the point of no return, an
     /// undo could lose data.
     pub(super) fn downtime_limit(&self, index: usize) -> Option<Duration> {
-        let downtime = self.plan.downtime()?;
         let point_of_no_return = self.plan.point_of_no_return()?;
-        if index <= *downtime.start() || index > point_of_no_return {
+        if index <= self.plan.stop_step()? || index > point_of_no_return {
             return None;
         }
         self.plan.max_downtime.map(Timeout::duration)

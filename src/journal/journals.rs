@@ -16,8 +16,8 @@ use super::{
 use crate::cluster::{Api, Cluster, ClusterError, RequestMode, Stopwatch, Stored};
 use crate::collect::find_statefulset;
 use crate::model::{
-    CreatedObject, Gap, HOLD_FINALIZER, Labels, Namespace, Resource, Rule, RunState, Snapshot,
-    UnfinishedRun, Workload, created_labels,
+    CreatedObject, Gap, HOLD_FINALIZER, Labels, Namespace, PodName, Resource, Rule, RunState,
+    Snapshot, UnfinishedRun, Workload, created_labels,
 };
 use crate::plan::{
     Goal, JournalEntry, JournalEvent, OnInterruption, Permission, Plan, Run, RunStatus, WorkloadRef,
@@ -59,6 +59,8 @@ pub struct Journals<'c> {
     pub now: fn() -> Timestamp,
     /// Whether to take over the lock of another process (`--take-over`).
     pub take_over: bool,
+    /// The member that this command repairs with `debug`.
+    pub debugged: Option<PodName>,
 }
 
 impl Journals<'_> {
@@ -254,6 +256,19 @@ impl Journals<'_> {
         Ok(journal)
     }
 
+    /// The unfinished run that keeps this command from changing anything. A run whose member does
+    /// not start stays open for `resume` and `undo`, but must not block the repair of that member.
+    pub fn blocking<'r>(&self, found: &'r StoredRuns) -> Option<&'r StoredRun> {
+        let awaits_repair = |run: &Run| {
+            self.debugged.is_some()
+                && run.member_not_started() == self.debugged.as_ref()
+                && run.plan.debug_target().is_none()
+        };
+        found
+            .unfinished()
+            .filter(|stored| !stored.run.as_ref().is_ok_and(awaits_repair))
+    }
+
     /// Fails unless `expected` is unchanged, and no run that is newer is unfinished.
     async fn check_unchanged(
         &self,
@@ -266,7 +281,7 @@ impl Journals<'_> {
             _ => false,
         };
         let exists = expected.is_none() || found.runs.iter().any(is_expected);
-        if exists && found.unfinished().is_none_or(is_expected) {
+        if exists && self.blocking(&found).is_none_or(is_expected) {
             Ok(())
         } else {
             Err(JournalError::TakenOver)
@@ -540,10 +555,7 @@ impl Journals<'_> {
         }
 
         // Two people who restore the same database must not stop each other.
-        if run.plan.goal.ends_outage()
-            && !self.take_over
-            && self.lock_conflict(stored).await.is_some()
-        {
+        if run.plan.ends_outage() && !self.take_over && self.lock_conflict(stored).await.is_some() {
             return None;
         }
         Some(run)
@@ -625,6 +637,7 @@ impl Journals<'_> {
                 .collect(),
             members: set.map(|set| goal.members(set)).unwrap_or_default(),
             debugged: run.plan.debug_target().map(|target| target.member.clone()),
+            not_started: run.member_not_started().cloned(),
             may_resume: matches!(run.plan.goal, Goal::Adopt { .. } | Goal::Exchange { .. })
                 && run.status() == RunStatus::Open
                 && run.on_interruption() == OnInterruption::RollBack,
@@ -676,6 +689,7 @@ impl Journals<'_> {
             changes: Vec::new(),
             members: Vec::new(),
             debugged: None,
+            not_started: None,
             may_resume: false,
             moves_primary: false,
             write_pause: None,
@@ -718,6 +732,7 @@ pub async fn read_unfinished(
             author: String::new(),
             now,
             take_over: false,
+            debugged: None,
         };
         let found = match journals.runs().await {
             Ok(found) => found,

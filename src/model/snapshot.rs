@@ -488,6 +488,8 @@ pub struct UnfinishedRun {
     pub members: Vec<PodName>,
     /// The member that it stops for `debug`, or for the undo of that.
     pub debugged: Option<PodName>,
+    /// The member at whose start it has stopped. `debug` may repair that one.
+    pub not_started: Option<PodName>,
     /// Whether `resume` is an alternative to the undo that it needs.
     pub may_resume: bool,
     /// Whether it changes the primary.

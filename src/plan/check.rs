@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::{BoundVolume, ObjectRef, PlannedState, Relocation, WorkloadRef};
+use super::{BoundVolume, ObjectRef, Relocation, WorkloadRef};
 use crate::model::{AddressList, NodeName, PodName};
 
 /// A condition that a step requires or waits for.
@@ -265,23 +265,16 @@ pub enum SafeTo {
     Move {
         pod: PodName,
         to: Option<NodeName>,
+        /// Whether the engine has taken it out of service.
+        is_drained: bool,
     },
     /// Start a peer with empty volumes: the others have a complete copy of all its data.
     Empty(PodName),
-    /// Stop a pod for a shell on its volumes.
-    Debug {
+    /// Stop the pod of the plan's member.
+    Stop {
         pod: ObjectRef,
-        state: PlannedState,
-    },
-    /// Evict a pod from a node that is drained.
-    Evict {
-        pod: ObjectRef,
-        state: PlannedState,
-    },
-    /// Replace a pod, whose member is in the state that the plan expects.
-    Restart {
-        pod: ObjectRef,
-        state: PlannedState,
+        /// Whether the engine's steps before the stop are done.
+        is_prepared: bool,
     },
 }
 
@@ -301,10 +294,6 @@ impl EngineCheck {
     /// The parameter with a replication position that a member had when the plan was made.
     /// It is a lower bound, which later writes cannot violate, so plans are compared without it.
     pub const MINIMUM: &str = "minimum";
-
-    /// The code of the check that the candidate of a promotion still has its data. It must hold
-    /// until the end of the run.
-    pub const HAS_DATA: &str = "has-data";
 
     /// The code of the check that a failover manager reports the primary, and is not replacing it.
     /// An undo requires it as well.

@@ -521,6 +521,10 @@ impl AppliedWhen {
 }
 
 impl Effect {
+    pub fn deletes_pod(&self, member: &PodName) -> bool {
+        matches!(self, Self::DeletePod { pod, .. } if pod.name == member.0)
+    }
+
     /// Whether it may be interrupted while it runs, and started again later.
     pub fn is_interruptible(&self) -> bool {
         matches!(self, Self::Relocate { stage, .. } if stage.is_interruptible())

@@ -14,6 +14,7 @@ mod adoption;
 mod check;
 mod debug;
 mod decisions;
+mod downtime;
 mod early_route;
 mod effect;
 mod event;
@@ -48,6 +49,7 @@ pub use check::{
     SetHas, VolumeIs,
 };
 pub use debug::{DebugStage, DebugTarget};
+pub use downtime::{DowntimeStage, NextNode, Omission, Returns, StoppedMember};
 pub use early_route::{EarlyRoute, RouteStage};
 pub use effect::{
     AppliedWhen, BoundVolume, Effect, EndpointTarget, HELPER_INPUT, HelperPod, HelperVolumes,
@@ -57,7 +59,7 @@ pub use event::{Amount, Event};
 pub use footprint::{Footprint, NodeUse, Touch, touches};
 pub use operation::Operation;
 pub use origin::{Origin, is_word, quote_author};
-pub use pause::Paused;
+pub use pause::{Pause, Paused};
 pub use permission::{
     Permission, ask_for_cluster_role, ask_for_nodes_role, ask_for_pods_role, ask_for_volumes_role,
     role_to_ask_for,
@@ -72,14 +74,14 @@ pub use relocation::{
     NewVolume, RelocatedClaim, Relocation, RelocationNode, Stage, Strategy, VolumeChoice,
 };
 pub use resize::{CopyOptions, ResizeEffect, Resized, Resources, StorageChange, VolumeChange};
-pub use restart::{PlannedState, RestartKind, Revert, RollingRestart};
+pub use restart::{RestartKind, Revert, RollingRestart};
 pub use run::{JournalEntry, JournalEvent, Progress, ROLES_KNOWN_FOR, Run, RunStatus, Unreadable};
 pub use sequence::{Drain, MigrateOptions, Sequence};
 pub use step::{Reversal, Step, Timeout, Undo, When};
 pub use summary::{Comparison, Consequences, Summary};
 
 /// The version of the stored format. Journals of other versions are refused.
-pub const FORMAT: u32 = 5;
+pub const FORMAT: u32 = 6;
 
 /// Why a failover that has not fenced the failed primary cannot continue after an interruption.
 pub const OUTDATED_DATA_LOSS: &str = "the failed primary was not stopped, and may have accepted \
@@ -271,6 +273,13 @@ impl Goal {
         }
     }
 
+    pub fn is_failover(&self) -> bool {
+        matches!(
+            self,
+            Self::Promote { failover: true, .. } | Self::Exchange { failover: true, .. }
+        )
+    }
+
     /// The member that is the primary after a promotion; `None` for other goals.
     pub fn new_primary(&self) -> Option<&PodName> {
         if let Self::Promote { to: primary, .. } | Self::Exchange { primary, .. } = self {
@@ -438,8 +447,8 @@ pub struct Plan {
     /// `--yes` with the corresponding flags.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub confirmations: Vec<Confirmation>,
-    /// The longest time from the end of the first step of the downtime to the end of the point of
-    /// no return. After it, the run is undone.
+    /// The longest time from the end of [`Self::stop_step`] to the end of the point of no return.
+    /// After it, the run is undone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_downtime: Option<Timeout>,
     /// In a failover: since when the failed primary or its node is not ready.
@@ -453,6 +462,9 @@ pub struct Plan {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[serde(rename = "absent")] // the key in stored journals and in `-o json`
     pub left_down: Vec<DownMember>,
+    /// The member that it stops, and usually starts again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stopped: Option<StoppedMember>,
     /// The member whose next pod the plan and its undo may create, in the steps of
     /// [`Self::pod_created_in`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -485,6 +497,24 @@ impl Plan {
     /// All StatefulSets of the database, its own first.
     pub fn statefulsets(&self) -> impl Iterator<Item = &WorkloadRef> + Clone {
         std::iter::once(&self.workload).chain(&self.others)
+    }
+
+    pub fn is_undo(&self) -> bool {
+        matches!(self.goal, Goal::Undo { .. })
+    }
+
+    /// Whether writes are down before it starts, so that nothing minor may block it.
+    pub fn ends_outage(&self) -> bool {
+        self.goal.is_failover()
+            || matches!(
+                self.goal,
+                Goal::Promote { from: None, .. } | Goal::ReadPositions | Goal::Recover { .. }
+            )
+    }
+
+    /// The member that is the primary after its promotion; `None` if it has none.
+    pub fn new_primary(&self) -> Option<&PodName> {
+        self.goal.new_primary()
     }
 
     /// The run that has created the temporary objects: for an undo, the run that it reverts.
@@ -538,9 +568,7 @@ impl Plan {
 
     /// Whether it deletes the pod of a member.
     pub fn deletes_pod(&self, member: &PodName) -> bool {
-        self.steps().any(
-            |step| matches!(&step.effect, Effect::DeletePod { pod, .. } if pod.name == member.0),
-        )
+        self.steps().any(|step| step.effect.deletes_pod(member))
     }
 
     /// Whether it replaces its StatefulSet with one that has another uid.
@@ -581,6 +609,7 @@ impl Plan {
             interim_notes: Vec::new(),
             unreachable: Vec::new(),
             left_down: Vec::new(),
+            stopped: None,
             part_of: None,
             ..self.clone()
         }

@@ -237,6 +237,8 @@ fn reword_phase(phase: &mut Phase) {
         on_failure: _,
         on_interruption: _,
         must_be_watched: _,
+        stage: _,
+        pause: _,
     } = phase;
     let UndoRules {
         requires,

@@ -5,7 +5,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Effect, Goal, JournalEvent, ObjectRef, OnInterruption, Plan, Progress, Run, Stage, When,
+    Effect, Goal, JournalEvent, ObjectRef, OnInterruption, Plan, Progress, Returns, Run, Stage,
 };
 use crate::model::{PodName, WayOut};
 
@@ -21,32 +21,23 @@ pub struct Paused {
     pub since: Option<Timestamp>,
 }
 
+/// What stays down if a run is left in a phase.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Pause {
+    Writes,
+    /// A member without which clients can write.
+    Member,
+}
+
 /// The numbers of the steps of a pause.
-struct Pause {
+struct PauseSteps {
     first: usize,
     /// The step with which writes resume.
     restoring: usize,
     /// The step after which no member is held either.
     last: usize,
     paused: Paused,
-}
-
-impl Goal {
-    /// Whether it is a failover, a repair or a recovery.
-    pub fn ends_outage(&self) -> bool {
-        self.is_failover()
-            || matches!(
-                self,
-                Self::Promote { from: None, .. } | Self::ReadPositions | Self::Recover { .. }
-            )
-    }
-
-    pub fn is_failover(&self) -> bool {
-        matches!(
-            self,
-            Self::Promote { failover: true, .. } | Self::Exchange { failover: true, .. }
-        )
-    }
 }
 
 impl Plan {
@@ -56,20 +47,9 @@ impl Plan {
 
     /// The primary that a switchover or a migration stops, and starts with other volumes.
     pub fn restarted_primary(&self) -> Option<&PodName> {
-        if let Goal::Exchange {
-            primary,
-            failover: false,
-            ..
-        } = &self.goal
-        {
-            return Some(primary);
-        }
-        if !matches!(self.goal, Goal::Migrate { empty: false, .. }) {
-            return None;
-        }
-        self.phases
-            .iter()
-            .find_map(|phase| phase.undo.restores.as_ref())
+        let stopped = self.stopped.as_ref()?;
+        let keeps_data = matches!(stopped.returns, Returns::Unchanged | Returns::Exchanged);
+        (keeps_data && self.pause()?.paused.writes && !self.ends_outage()).then_some(&stopped.name)
     }
 
     /// Makes all steps of an undo a pause.
@@ -82,95 +62,35 @@ impl Plan {
 
     /// The step of a failover with which writes resume; `None` for other plans.
     pub fn restoring_step(&self) -> Option<usize> {
-        if self.goal.is_failover()
-            && let Some(steps) = self.span(|phase| phase.outage.is_some())
-        {
-            return Some(*steps.end());
-        }
-        let Goal::Promote {
-            from: Some(_),
-            failover: true,
-            ..
-        } = self.goal
-        else {
+        if !self.goal.is_failover() {
             return None;
-        };
-        let promotion = self.point_of_no_return()?;
-        let routing = self
-            .steps()
-            .skip(promotion + 1)
-            .take_while(|step| step.when == When::Always && step.effect.redirects_clients());
-        Some(promotion + routing.count())
+        }
+        Some(self.pause()?.restoring)
     }
 
-    fn pause(&self) -> Option<Pause> {
+    fn pause(&self) -> Option<PauseSteps> {
         if let Some(paused) = &self.phases.first()?.ends_pause {
             let last = self.step_count().checked_sub(1)?;
-            return Some(Pause {
+            return Some(PauseSteps {
                 first: 0,
                 restoring: last,
                 last,
                 paused: paused.clone(),
             });
         }
-        if let Goal::Migrate { .. } = self.goal {
-            return self.pause_of_migration();
-        }
 
-        let steps = if self.goal.is_failover() {
-            self.start_of_failover()?..=self.restoring_step()?
-        } else {
-            self.outage()?
-        };
-        let mut pause = Pause {
+        let steps = self.span(|phase| phase.pause.is_some())?;
+        let of_writes = self.span(|phase| phase.pause == Some(Pause::Writes));
+        Some(PauseSteps {
             first: *steps.start(),
-            restoring: *steps.end(),
+            restoring: *of_writes.as_ref().unwrap_or(&steps).end(),
             last: *steps.end(),
             paused: Paused {
-                writes: true,
-                ..Paused::default()
-            },
-        };
-        if let Goal::Exchange { primary, .. } = &self.goal {
-            pause.paused.primary = Some(primary.clone());
-            for (index, step) in self.steps().enumerate() {
-                if matches!(step.effect, Effect::Rebind(_) | Effect::Release { .. }) {
-                    pause.last = pause.last.max(index);
-                }
-            }
-        }
-        Some(pause)
-    }
-
-    /// `None` if the member was down before, or keeps its volumes, so that Kubernetes starts it.
-    fn pause_of_migration(&self) -> Option<Pause> {
-        let (swap, relocation) = self.stage(Stage::Swap)?;
-        let downtime = self.downtime()?;
-        // A member that is rebuilt is a replica, and its resync may take hours.
-        let is_primary = !relocation.empty
-            && self
-                .phases
-                .iter()
-                .any(|phase| phase.undo.restores.is_some());
-        let last = if is_primary { *downtime.end() } else { swap };
-        Some(Pause {
-            first: *downtime.start(),
-            restoring: last,
-            last,
-            paused: Paused {
-                writes: is_primary,
-                ..Paused::default()
+                writes: of_writes.is_some(),
+                primary: self.exchanged_primary().cloned(),
+                since: None,
             },
         })
-    }
-
-    /// The step from which a failover keeps the failed primary from recovering.
-    fn start_of_failover(&self) -> Option<usize> {
-        let promotion = self.point_of_no_return()?;
-        match self.span(|phase| phase.on_interruption == OnInterruption::Expire) {
-            Some(unfenced) => Some(promotion.min(*unfenced.end())),
-            None => Some(0),
-        }
     }
 }
 
@@ -179,17 +99,13 @@ impl Run {
         self.current_pause().is_some()
     }
 
-    fn current_pause(&self) -> Option<Pause> {
+    fn current_pause(&self) -> Option<PauseSteps> {
         let pause = self.plan.pause()?;
-        let has_begun = self.is_undo() || self.progress(pause.first) != Progress::Waiting;
+        let has_begun = self.plan.is_undo() || self.progress(pause.first) != Progress::Waiting;
         if !has_begun || !self.is_unfinished() || self.progress(pause.last) == Progress::Done {
             return None;
         }
         Some(pause)
-    }
-
-    fn is_undo(&self) -> bool {
-        matches!(self.plan.goal, Goal::Undo { .. })
     }
 
     /// Set from the start of its pause until the step that resumes writes is done.
@@ -222,7 +138,7 @@ impl Run {
             return false;
         };
         pause.paused.writes
-            && !self.is_undo()
+            && !self.plan.is_undo()
             && !self.has_ended_downtime()
             && self.progress(pause.first) == Progress::Done
             && self.progress(pause.restoring) == Progress::Waiting
@@ -230,7 +146,7 @@ impl Run {
 
     /// The pause that an undo of this run ends.
     pub fn pause_for_undo(&self) -> Option<Paused> {
-        let Pause {
+        let PauseSteps {
             first, mut paused, ..
         } = self.current_pause()?;
         let began = JournalEvent::Began { step: first };
@@ -260,7 +176,7 @@ impl Run {
             self.on_interruption() != OnInterruption::Resume
         };
         let needs_override = self.undo_rules().any(|rules| !rules.risks.is_empty());
-        if can_return && !needs_override && !self.is_undo() {
+        if can_return && !needs_override && !self.plan.is_undo() {
             Some(WayOut::Undo)
         } else {
             Some(WayOut::Resume)

@@ -5,7 +5,7 @@ use std::ops::{Range, RangeInclusive};
 
 use serde::{Deserialize, Serialize};
 
-use super::{Check, Paused, Plan, Step, Timeout, Undo};
+use super::{Check, DowntimeStage, Pause, Paused, Plan, Step, Timeout, Undo};
 use crate::model::{PodName, Rule};
 use crate::phrase::Text;
 
@@ -13,6 +13,9 @@ use crate::phrase::Text;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Phase {
+    /// Its place in the downtime of the plan's stopped member.
+    #[serde(skip_serializing_if = "is_default")]
+    pub stage: Option<DowntimeStage>,
     pub steps: Vec<Step>,
     /// The results of earlier phases on which the steps rely, such as a fence. The executor assumes
     /// them as long as steps run without delay, and checks them again after a `resume`, a long wait
@@ -27,6 +30,8 @@ pub struct Phase {
     pub holds_after_resume: Vec<Check>,
     #[serde(skip_serializing_if = "is_default")]
     pub outage: Option<Outage>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub pause: Option<Pause>,
     /// Set in the first phase of an undo that must not be left halfway.
     #[serde(skip_serializing_if = "is_default")]
     pub ends_pause: Option<Paused>,
@@ -146,6 +151,24 @@ impl Phase {
         }
     }
 
+    /// States that nothing accepts writes during the phase, and that only the run can end that.
+    pub fn pausing_writes(self) -> Self {
+        Self {
+            outage: Some(Outage::Down),
+            pause: Some(Pause::Writes),
+            ..self
+        }
+    }
+
+    /// States that commits wait for the replicas which the phase attaches.
+    pub fn delaying_commits(self) -> Self {
+        Self {
+            outage: Some(Outage::CommitsWait),
+            pause: Some(Pause::Writes),
+            ..self
+        }
+    }
+
     /// Adds checks to [`Self::holds`].
     pub fn holding(mut self, checks: impl IntoIterator<Item = Check>) -> Self {
         self.holds.extend(checks);
@@ -168,7 +191,7 @@ impl Plan {
 
     /// Applies `--step-timeout`.
     pub fn with_step_timeout(mut self, timeout: Option<Timeout>) -> Self {
-        for step in self.steps_mut() {
+        for step in self.phases.iter_mut().flat_map(|phase| &mut phase.steps) {
             step.timeout = timeout.unwrap_or(step.timeout);
         }
         self
@@ -176,10 +199,6 @@ impl Plan {
 
     pub fn steps(&self) -> impl DoubleEndedIterator<Item = &Step> + Clone {
         self.phases.iter().flat_map(|phase| &phase.steps)
-    }
-
-    pub fn steps_mut(&mut self) -> impl DoubleEndedIterator<Item = &mut Step> {
-        self.phases.iter_mut().flat_map(|phase| &mut phase.steps)
     }
 
     pub fn step(&self, index: usize) -> Option<&Step> {
@@ -244,7 +263,9 @@ impl Plan {
             && let Some(downtime) = self.downtime()
             && downtime.contains(&index)
         {
-            for earlier in self.steps().take(index).skip(*downtime.start()) {
+            // The results of a drain end with the pod.
+            let first = self.stop_step().unwrap_or(0).max(*downtime.start());
+            for earlier in self.steps().take(index).skip(first) {
                 checks.extend_from_slice(&earlier.ensures);
             }
         }

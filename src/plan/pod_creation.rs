@@ -2,7 +2,7 @@
 //!
 //! This is no effect of its own, because a swap of PVCs needs the pod between two of its requests.
 
-use super::{Effect, Goal, Plan, Stage};
+use super::{DowntimeStage, Effect, Plan, Stage};
 use crate::model::PodName;
 
 impl Plan {
@@ -19,14 +19,10 @@ impl Plan {
 
     /// The member that a restart or a migration has stopped, if a step waits for its next pod.
     pub fn member_awaited_in(&self, index: usize) -> Option<PodName> {
-        let member = self.steps().take(index).find_map(|step| {
-            let (Effect::Evict { pod } | Effect::DeletePod { pod, .. }) = &step.effect else {
-                return None;
-            };
-            Some(PodName(pod.name.clone()))
-        })?;
-        let is_promotion = self.goal.new_primary().is_some();
-        (!is_promotion && self.awaits_pod(index, &member)).then_some(member)
+        let member = &self.stopped.as_ref()?.name;
+        // The step that starts the primary of an exchange looks for causes itself.
+        (self.exchanged_primary().is_none() && self.awaits_pod(index, member))
+            .then(|| member.clone())
     }
 
     fn awaits_pod(&self, index: usize, primary: &PodName) -> bool {
@@ -47,15 +43,7 @@ impl Plan {
             );
         }
         if matches!(step.effect, Effect::Wait { .. }) {
-            let Some(previous) = self.steps().take(index).last() else {
-                // The node has the out-of-service taint already, or the member has no pod.
-                return matches!(self.goal, Goal::Migrate { .. } | Goal::Restart { .. });
-            };
-            let stops = matches!(
-                previous.effect,
-                Effect::Evict { .. } | Effect::DeletePod { .. } | Effect::OutOfService { .. }
-            );
-            return stops && previous.effect.members() == [primary.as_str()];
+            return self.first_step_of(DowntimeStage::Start) == Some(index);
         }
         // The undo of a migration that reattaches volumes waits for the member in this step.
         matches!(

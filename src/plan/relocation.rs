@@ -274,7 +274,7 @@ impl Stage {
             Self::Discard => {
                 format!("delete the copy pods, and the new PV unless {member} has used it")
             }
-            Self::AwaitMember if relocation.is_unpinned => format!("wait for {member} to be ready"),
+            Self::AwaitMember if relocation.is_unpinned => format!("wait for {member} to start"),
             Self::Finalize if relocation.is_unpinned => {
                 format!("keep the old {volume}, no longer in use")
             }
@@ -301,7 +301,7 @@ impl Stage {
                 format!("bind {names} to the new {volume} on {target}, and start {member}")
             }
             Self::SwapBack => format!("bind {names} to {old} on {source}, unless already bound"),
-            Self::AwaitMember => format!("wait for {member} to be ready on {target}"),
+            Self::AwaitMember => format!("wait for {member} to start on {target}"),
             Self::Finalize => format!("keep the old {volume} on {source}, no longer in use"),
         }
     }

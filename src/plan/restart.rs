@@ -99,15 +99,3 @@ impl RestartKind {
         }
     }
 }
-
-/// The state of a member at a step of its restart.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum PlannedState {
-    /// It is not the primary.
-    Replica,
-    /// It is the primary, and the user has confirmed the downtime.
-    Primary,
-    /// It is not the primary, and the engine's steps that take it out of service are done.
-    Drained,
-}

@@ -41,6 +41,15 @@ impl Step {
         }
     }
 
+    /// Creates a step that only waits for `checks`.
+    pub fn wait(description: String, checks: Vec<Check>, timeout: Timeout) -> Self {
+        let undo = Undo::not_needed("it changes nothing");
+        Self {
+            ensures: checks,
+            ..Self::idempotent(Effect::Wait { description }, undo, timeout)
+        }
+    }
+
     /// Creates a step that is done when `done` holds. The same check tells a later run that the
     /// effect was applied.
     pub fn observed(effect: Effect, done: Check, undo: Undo, timeout: Timeout) -> Self {

@@ -2,7 +2,7 @@
 
 use super::Situation;
 use crate::model::{Code, PodName, Role, SyncState, Verdict};
-use crate::plan::{Check, MemberIs, Outage};
+use crate::plan::{Check, MemberIs};
 
 /// How many replicas the writes of a member need while it is the primary.
 pub(super) fn required_replicas(situation: &Situation<'_>, member: &PodName) -> usize {
@@ -41,17 +41,14 @@ pub(super) fn depend_on(situation: &Situation<'_>, primary: &PodName, replica: &
     others.count() < required_replicas(situation, primary)
 }
 
-/// The outage of the phase in which a failover attaches the other replicas. If those are too few,
-/// the engine refuses the failover, lifts the requirement or announces the delay.
-pub(super) fn outage_after_failover(
+/// Whether commits wait until a failover has attached the other replicas. If those are too few, the
+/// engine refuses the failover, lifts the requirement or announces the delay.
+pub(super) fn wait_after_failover(
     situation: &Situation<'_>,
     candidate: &PodName,
     siblings: &[PodName],
-) -> Option<Outage> {
-    let required = required_replicas(situation, candidate);
-    (1..=siblings.len())
-        .contains(&required)
-        .then_some(Outage::CommitsWait)
+) -> bool {
+    (1..=siblings.len()).contains(&required_replicas(situation, candidate))
 }
 
 /// Judges [`MemberIs::Committing`].

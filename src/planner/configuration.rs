@@ -1,20 +1,21 @@
-//! Adds to a finished plan the steps that keep the state that does not replicate, and names what
-//! they cannot keep. No method of promotion and no engine's steps know of this.
+//! Keeps the state that does not replicate, such as settings and access rules, and names what it
+//! cannot keep. No engine's steps know of this.
 
 use std::collections::BTreeSet;
 
+use super::crash_loop::is_server_down;
 use super::promote::member_server;
-use super::{Action, START_TIMEOUT, Situation, reconnect};
+use super::{Action, START_TIMEOUT, Situation};
 use crate::engine::MemberServer;
 use crate::engine::configuration::{Configurator, MemoryKeeper};
 use crate::model::{
     Applies, Configuration, EntryKey, EntryKind, Known, Objection, Place, PodName, Role, Rule,
     Verdict, entry_names,
 };
-use crate::phrase::{few, list, text};
+use crate::phrase::{Text, few, list, text};
 use crate::plan::{
-    AppliedWhen, Check, Effect, Goal, MemberIs, OnFailure, OnInterruption, Outage, Phase, Plan,
-    PodIs, RolesHave, SafeTo, SetHas, Stage, Step, Timeout, Undo, When,
+    AppliedWhen, Check, Effect, MemberIs, OnFailure, Phase, Plan, Returns, RolesHave, SafeTo, Step,
+    StoppedMember, Timeout, Undo, When,
 };
 
 const TIMEOUT: Timeout = Timeout::seconds(60);
@@ -212,20 +213,12 @@ impl Volatile {
 }
 
 /// The steps before and after a restart that keep entries in memory.
-pub(super) struct Keeping {
-    pub(super) save: Step,
-    pub(super) restore: Step,
+struct Keeping {
+    save: Step,
+    restore: Step,
 }
 
 impl Keeping {
-    pub(super) fn for_restart(situation: &Situation<'_>, member: &PodName) -> Option<Self> {
-        Self::new(
-            situation,
-            member,
-            &Volatile::of(situation, member, true).kept,
-        )
-    }
-
     fn new(situation: &Situation<'_>, member: &PodName, keys: &Keys) -> Option<Self> {
         if keys.is_empty() {
             return None;
@@ -263,19 +256,6 @@ fn restore_on(server: &MemberServer, memory: &MemoryKeeper) -> Effect {
     )
 }
 
-/// The step of a plan that applies saved entries.
-pub(super) fn restore_step(situation: &Situation<'_>, plan: &Plan) -> Option<Step> {
-    let memory = memory_keeper(situation)?;
-    for step in plan.steps() {
-        if let Effect::Poll { operation, .. } = &step.effect
-            && *operation == memory.restore.with(&[])
-        {
-            return Some(step.clone());
-        }
-    }
-    None
-}
-
 /// Refuses a switchover if the query has failed on only one of the two members. If it fails on
 /// both, the installation does not permit it, and the plan has a caveat instead.
 pub(super) fn check_comparable(
@@ -294,227 +274,212 @@ pub(super) fn check_comparable(
     None
 }
 
-/// Completes the plan of any method by which a replica replaces the primary `from`.
-pub(super) fn around_promotion(situation: &Situation<'_>, from: &PodName, mut plan: Plan) -> Plan {
-    let (Goal::Promote { to, .. } | Goal::Exchange { candidate: to, .. }) = plan.goal.clone()
-    else {
-        return plan;
-    };
-    let is_exchange = matches!(plan.goal, Goal::Exchange { .. });
-    if plan.goal.is_failover() {
-        plan.caveats.extend(failover_caveat(situation, &to));
-        return plan;
-    }
-    let restart = if is_exchange {
-        CandidateRestart::InExchange
-    } else {
-        CandidateRestart::Never
-    };
-    plan.caveats
-        .extend(switchover_caveats(situation, from, &to, restart));
-    let Some(handover) = Handover::new(situation, from, &to) else {
-        return plan;
-    };
+/// What a plan does to keep the configuration. The steps are in the order of the run.
+#[derive(Default)]
+pub(super) struct Settings {
+    caveats: Vec<String>,
+    note: Option<Text>,
+    /// The first steps, because those of the engine change settings.
+    pub(super) save: Vec<Step>,
+    /// The step for the server that has started again.
+    pub(super) restore: Option<Step>,
+    last_steps: Vec<Step>,
+    comparison: Vec<Check>,
+}
 
-    let mut first_steps = Vec::new();
-    let mut last_steps = Vec::new();
-    if !handover.carried.is_empty() {
-        first_steps.push(handover.carry());
-        let new_primary = if is_exchange {
-            &handover.primary
-        } else {
-            &handover.replica
+impl Settings {
+    /// For a member that starts again with its own volumes.
+    pub(super) fn for_restart(situation: &Situation<'_>, member: &StoppedMember) -> Self {
+        let name = &member.name;
+        let mut settings = Self::default();
+        if is_server_down(situation, name) {
+            return settings;
+        }
+
+        let volatile = Volatile::of(situation, name, member.returns != Returns::Later);
+        settings.caveats = caveats_of_start(situation, name, &volatile);
+        if let Some(keeping) = Keeping::new(situation, name, &volatile.kept) {
+            settings.save.push(keeping.save);
+            settings.restore = Some(keeping.restore);
+            settings.comparison.push(has_entries(name, &volatile.kept));
+        }
+        settings
+    }
+
+    /// For a member that starts with files in which an earlier run has saved its settings.
+    pub(super) fn restoring(
+        situation: &Situation<'_>,
+        member: &PodName,
+        restore: Option<Step>,
+    ) -> Self {
+        let mut settings = Self {
+            restore,
+            ..Self::default()
         };
-        last_steps.push(handover.discard(new_primary));
-        let names = few(&entry_names(&handover.carried));
-        plan.interim_notes
-            .push(text!("{to} is first configured like {from}: {names}"));
+        if !is_server_down(situation, member) {
+            settings.caveats = restart_caveats(situation, member, false);
+        }
+        settings
     }
 
-    let mut except = handover.left.clone();
-    let mut checks = Vec::new();
-    let both_return = plan.left_down.is_empty();
-    let volatile = Volatile::of(situation, from, true);
-    if is_exchange {
+    /// For a primary and a replica that change roles. `is_deleted` tells whether the plan deletes
+    /// a pod.
+    pub(super) fn for_switchover(
+        situation: &Situation<'_>,
+        from: &PodName,
+        to: &PodName,
+        is_deleted: impl Fn(&PodName) -> bool,
+    ) -> Self {
+        let mut settings = Self {
+            caveats: switchover_caveats(situation, from, to, CandidateRestart::Never),
+            ..Self::default()
+        };
+        let Some(handover) = Handover::new(situation, from, to) else {
+            return settings;
+        };
+        settings.carry(&handover, &handover.replica);
+
+        let mut except = handover.left;
+        if is_deleted(from) {
+            let volatile = Volatile::of(situation, from, true);
+            if let Some(keeping) = Keeping::new(situation, from, &volatile.kept) {
+                settings.save.push(keeping.save);
+                settings.last_steps.push(keeping.restore);
+            }
+            except.extend(volatile.lost);
+        }
+        settings.comparison.push(is_like(to, from, &except));
+        settings
+    }
+
+    /// For a primary and a replica that exchange their volumes. The replica may stay down.
+    pub(super) fn for_exchange(
+        situation: &Situation<'_>,
+        from: &PodName,
+        to: &PodName,
+        both_return: bool,
+    ) -> Self {
+        let mut settings = Self {
+            caveats: switchover_caveats(situation, from, to, CandidateRestart::InExchange),
+            ..Self::default()
+        };
+        let Some(handover) = Handover::new(situation, from, to) else {
+            return settings;
+        };
+        settings.carry(&handover, &handover.primary);
+
         // The candidate may be unable to store entries that the primary has on its volume.
-        let mut keys = &volatile.kept | &Volatile::of(situation, &to, true).kept;
+        let volatile = Volatile::of(situation, from, true);
+        let mut keys = &volatile.kept | &Volatile::of(situation, to, true).kept;
         keys.extend(&handover.carried - &handover.delayed);
         let keys = &keys - &handover.left;
         // Each member finds the file of the other one on its new volume.
         if let Some(primary) = Keeping::new(situation, from, &keys)
-            && let Some(candidate) = Keeping::new(situation, &to, &keys)
+            && let Some(candidate) = Keeping::new(situation, to, &keys)
         {
-            first_steps.extend([primary.save, candidate.save]);
-            insert_after_start(&mut plan, from, primary.restore);
+            settings.save.extend([primary.save, candidate.save]);
+            settings.restore = Some(primary.restore);
             if both_return {
-                last_steps.push(candidate.restore);
+                settings.last_steps.push(candidate.restore);
             }
-            checks.push(has_entries(from, &(&volatile.kept - &handover.left)));
+            let kept = &volatile.kept - &handover.left;
+            settings.comparison.push(has_entries(from, &kept));
         }
-        except.extend(volatile.lost);
-    } else if plan.deletes_pod(from) {
-        if let Some(keeping) = Keeping::new(situation, from, &volatile.kept) {
-            first_steps.push(keeping.save);
-            last_steps.push(keeping.restore);
+        if both_return {
+            let except = &handover.left | &volatile.lost;
+            settings.comparison.push(is_like(to, from, &except));
         }
-        except.extend(volatile.lost);
-    }
-    if both_return {
-        checks.push(is_like(&to, from, &except));
+        settings
     }
 
-    if let Some(first) = first_steps.first_mut() {
-        first.requires.push(Check::Safe(SafeTo::Promote(to)));
-    }
-    if !handover.carried.is_empty() {
-        first_steps.insert(0, handover.discard_leftover());
-    }
-    let preparation = Phase {
-        on_failure: OnFailure::RollBack,
-        on_interruption: OnInterruption::RollBack,
-        ..Phase::of(first_steps)
-    };
-    enclose(plan, preparation, last_steps, checks)
-}
-
-/// Gives `primary` the entries that the candidate has in memory. Neither of the two steps may keep
-/// the failover from restoring writes.
-pub(super) fn around_failover_by_exchange(
-    situation: &Situation<'_>,
-    primary: &MemberServer,
-    candidate: &PodName,
-    mut plan: Plan,
-) -> Plan {
-    // The readiness of the candidate does not count: its probe may need the failed primary.
-    let mut volatile = Volatile::divided(situation, candidate, true);
-    let has_enough_replicas = plan
-        .phases
-        .iter()
-        .any(|phase| phase.outage == Some(Outage::CommitsWait));
-    if !has_enough_replicas
-        && let Some(name) = memory_keeper(situation).and_then(|memory| memory.required_replicas)
-    {
-        let blocking = volatile.kept.iter().filter(|key| key.name == name);
-        volatile.lost.extend(blocking.cloned());
-        volatile.kept.retain(|key| key.name != name);
-    }
-    plan.caveats
-        .extend(caveats_of_start(situation, candidate, &volatile));
-
-    if let Some(memory) = memory_keeper(situation)
-        && let Some(keeping) = Keeping::new(situation, candidate, &volatile.kept)
-        && let Some(first) = plan.phases.first_mut()
-    {
-        // The engine's own steps change settings, so this one is the first.
-        let save = Step {
-            when: When::IfPossible,
-            requires: vec![Check::Safe(SafeTo::Promote(candidate.clone()))],
-            undo: Undo::not_needed("it only writes a file"),
-            ..keeping.save
+    /// Gives `primary` the entries that the candidate has in memory. Neither of the two steps may
+    /// keep the failover from restoring writes.
+    pub(super) fn for_failover_by_exchange(
+        situation: &Situation<'_>,
+        primary: &MemberServer,
+        candidate: &PodName,
+        has_enough_replicas: bool,
+    ) -> Self {
+        // The readiness of the candidate does not count: its probe may need the failed primary.
+        let mut volatile = Volatile::divided(situation, candidate, true);
+        if !has_enough_replicas
+            && let Some(name) = memory_keeper(situation).and_then(|memory| memory.required_replicas)
+        {
+            let blocking = volatile.kept.iter().filter(|key| key.name == name);
+            volatile.lost.extend(blocking.cloned());
+            volatile.kept.retain(|key| key.name != name);
+        }
+        let mut settings = Self {
+            caveats: caveats_of_start(situation, candidate, &volatile),
+            ..Self::default()
         };
-        first.steps.insert(0, save);
-        let restore = Step {
-            when: When::IfPossible,
-            effect: restore_on(primary, memory),
-            ..keeping.restore
+        settings
+            .caveats
+            .extend(failover_caveat(situation, candidate));
+
+        if let Some(memory) = memory_keeper(situation)
+            && let Some(keeping) = Keeping::new(situation, candidate, &volatile.kept)
+        {
+            settings.save.push(Step {
+                when: When::IfPossible,
+                requires: vec![Check::Safe(SafeTo::Promote(candidate.clone()))],
+                undo: Undo::not_needed("it only writes a file"),
+                ..keeping.save
+            });
+            settings.restore = Some(Step {
+                when: When::IfPossible,
+                effect: restore_on(primary, memory),
+                ..keeping.restore
+            });
+        }
+        settings
+    }
+
+    /// Configures the candidate like the primary. `new_primary` has its volume in the end.
+    fn carry(&mut self, handover: &Handover<'_>, new_primary: &MemberServer) {
+        if handover.carried.is_empty() {
+            return;
+        }
+        let from = handover.primary.name();
+        let to = handover.replica.name();
+        let names = few(&entry_names(&handover.carried));
+        self.note = Some(text!("{to} is first configured like {from}: {names}"));
+
+        let mut carry = handover.carry();
+        carry.requires.push(Check::Safe(SafeTo::Promote(to)));
+        self.save.extend([handover.discard_leftover(), carry]);
+        self.last_steps.push(handover.discard(new_primary));
+    }
+
+    pub(super) fn announce(&self, plan: &mut Plan) {
+        plan.caveats.extend_from_slice(&self.caveats);
+        plan.interim_notes.extend(self.note.clone());
+    }
+
+    /// The first phase of a plan whose own preparation has these `rules`.
+    pub(super) fn saving(&self, rules: &Phase) -> Phase {
+        Phase {
+            on_failure: OnFailure::RollBack,
+            on_interruption: rules.on_interruption,
+            ..Phase::of(self.save.clone())
+        }
+    }
+
+    /// The last phases of a plan.
+    pub(super) fn finishing(&self) -> [Phase; 2] {
+        // No `resume` would remove a difference, and an unfinished run would block its repair.
+        let mut compare = Phase {
+            on_failure: OnFailure::Conclude,
+            ..Phase::default()
         };
-        insert_after_start(&mut plan, &primary.name(), restore);
-    }
-    plan
-}
-
-/// Completes a plan that starts a member again with its data. Unless the member `is_awaited`, the
-/// plan ends before that.
-pub(super) fn around_restart(
-    situation: &Situation<'_>,
-    member: &PodName,
-    is_awaited: bool,
-    mut plan: Plan,
-) -> Plan {
-    plan.caveats
-        .extend(restart_caveats(situation, member, is_awaited));
-    let kept = Volatile::of(situation, member, is_awaited).kept;
-    let Some(keeping) = Keeping::new(situation, member, &kept) else {
-        return plan;
-    };
-    let preparation = Phase {
-        on_failure: OnFailure::RollBack,
-        ..Phase::of([keeping.save])
-    };
-    let checks = vec![has_entries(member, &kept)];
-    let mut restore = keeping.restore;
-    let Some((phase, index)) = wait_for_new_pod(&plan, member) else {
-        return enclose(plan, preparation, vec![restore], checks);
-    };
-
-    // Clients and replicas may log in as a user that only the restore creates again.
-    let steps = &mut plan.phases[phase].steps;
-    if steps[index].ensures.iter().any(is_pod_gone) {
-        defer_readiness(member, &mut steps[index], &mut restore);
-    } else {
-        reconnect::defer_replica_checks(member, &mut steps[index], &mut restore);
-    }
-    steps.insert(index + 1, restore);
-    enclose(plan, preparation, Vec::new(), checks)
-}
-
-/// The phase and the index of the step after which a restarted member serves again.
-fn wait_for_new_pod(plan: &Plan, member: &PodName) -> Option<(usize, usize)> {
-    let is_replaced = |check: &Check| {
-        matches!(
-            check,
-            Check::Pod(_, PodIs::Replaced | PodIs::Reattached { .. })
-                | Check::Member(_, MemberIs::RunningOn { .. })
-        )
-    };
-    let waits = |step: &Step| step.ensures.iter().any(is_replaced);
-    // A primary serves clients before the steps that its engine adds after this wait.
-    let is_primary = Check::Roles(RolesHave::Primary(member.clone()));
-    let waits_for_primary =
-        |step: &Step| step.ensures.contains(&is_primary) && step.ensures.iter().any(is_pod_gone);
-    for (number, phase) in plan.phases.iter().enumerate() {
-        if let Some(index) = phase.steps.iter().position(waits_for_primary) {
-            return Some((number, index));
+        if !self.comparison.is_empty() {
+            let description = "compare the configuration again".to_owned();
+            compare
+                .steps
+                .push(Step::wait(description, self.comparison.clone(), TIMEOUT));
         }
-        if let Some(index) = phase.steps.iter().rposition(waits) {
-            return Some((number, index));
-        }
+        [Phase::of(self.last_steps.clone()), compare]
     }
-    None
-}
-
-fn is_pod_gone(check: &Check) -> bool {
-    matches!(check, Check::Pod(_, PodIs::Deleted | PodIs::Replaced))
-}
-
-/// Lets `start` wait only until the new server responds, and `restore` for everything else: a
-/// Service sends clients to a pod as soon as that is ready.
-fn defer_readiness(member: &PodName, start: &mut Step, restore: &mut Step) {
-    let can_start = Check::Member(member.clone(), MemberIs::NotFailing);
-    let mut started = vec![
-        can_start.clone(),
-        Check::Member(member.clone(), MemberIs::Started),
-    ];
-    for check in std::mem::take(&mut start.ensures) {
-        if let Check::Pod(old, PodIs::Deleted | PodIs::Replaced) = &check {
-            started.insert(0, Check::Pod(old.clone(), PodIs::Deleted));
-        }
-        // The role and the data are checked as the server has started with them.
-        if matches!(
-            check,
-            Check::Engine(_) | Check::Roles(_) | Check::Set(SetHas::Pods(_))
-        ) {
-            started.push(check);
-        } else if !matches!(check, Check::Pod(_, PodIs::Deleted)) {
-            restore.ensures.push(check);
-        }
-    }
-    start.ensures = started;
-    if let Effect::Wait { description } = &mut start.effect {
-        *description = format!("wait for {member} to start");
-    }
-    restore.requires.push(can_start);
-    restore.timeout = restore.timeout.max(start.timeout);
 }
 
 /// The steps that give all replicas the entries that were set on the primary.
@@ -603,16 +568,12 @@ fn switchover_caveats(
     caveats
 }
 
-fn failover_caveat(situation: &Situation<'_>, to: &PodName) -> Option<String> {
+pub(super) fn failover_caveat(situation: &Situation<'_>, to: &PodName) -> Option<String> {
     let is_queried = situation.topology.member(to)?.configuration.is_some();
     is_queried.then(|| "settings and access rules are not compared".to_owned())
 }
 
-pub(super) fn restart_caveats(
-    situation: &Situation<'_>,
-    member: &PodName,
-    is_awaited: bool,
-) -> Vec<String> {
+fn restart_caveats(situation: &Situation<'_>, member: &PodName, is_awaited: bool) -> Vec<String> {
     caveats_of_start(
         situation,
         member,
@@ -658,53 +619,6 @@ fn activation(pending: &Keys) -> Option<String> {
 fn is_unreadable(situation: &Situation<'_>, pod: &PodName) -> bool {
     let member = situation.topology.member(pod);
     member.is_some_and(|member| matches!(member.configuration, Some(Known::Unknown(_))))
-}
-
-/// Sessions copy settings when they begin, so the primary gets them before its pod is ready.
-fn insert_after_start(plan: &mut Plan, primary: &PodName, mut restore: Step) {
-    let starts =
-        |step: &Step| matches!(&step.effect, Effect::Release { member, .. } if member == primary);
-    for phase in plan.phases.iter_mut().rev() {
-        if let Some(index) = phase.steps.iter().rposition(starts) {
-            defer_readiness(primary, &mut phase.steps[index], &mut restore);
-            phase.steps.insert(index + 1, restore);
-            return;
-        }
-    }
-}
-
-/// Puts steps around a plan, and ends it with a comparison.
-fn enclose(mut plan: Plan, preparation: Phase, last_steps: Vec<Step>, checks: Vec<Check>) -> Plan {
-    let mut phases = vec![preparation];
-    phases.append(&mut plan.phases);
-    phases.push(Phase::of(last_steps));
-    if !checks.is_empty() {
-        let description = "compare the configuration again".to_owned();
-        let mut compare = Step::idempotent(
-            Effect::Wait { description },
-            Undo::not_needed("it changes nothing"),
-            TIMEOUT,
-        );
-        compare.ensures = checks;
-        // No `resume` would remove a difference, and an unfinished run would block its repair.
-        phases.push(Phase {
-            on_failure: OnFailure::Conclude,
-            ..Phase::of([compare])
-        });
-    }
-    plan.with_phases(phases)
-}
-
-/// Whether a plan copies the volumes of a member, and then runs a command in its new pod.
-pub(super) fn continues_on_copy(plan: &Plan, member: &str) -> bool {
-    let Some((swap, relocation)) = plan.stage(Stage::Swap) else {
-        return false;
-    };
-    let runs_in_member =
-        |step: &Step| matches!(&step.effect, Effect::Poll { pod, .. } if pod.name == member);
-    !relocation.empty
-        && relocation.member.as_str() == member
-        && plan.steps().skip(swap).any(runs_in_member)
 }
 
 fn is_like(member: &PodName, other: &PodName, except: &Keys) -> Check {

@@ -6,7 +6,6 @@ use super::Situation;
 use super::restart::Action;
 use crate::model::{PodName, Positioning};
 use crate::phrase::few;
-use crate::plan::Goal;
 
 /// The binary log that a consumer finds when it reconnects.
 #[derive(Clone, Copy)]
@@ -42,15 +41,6 @@ pub(super) fn caveats(situation: &Situation<'_>, member: &PodName, next: NextLog
         ));
     }
     caveats
-}
-
-/// The caveats of a plan that replaces the primary `from`.
-pub(super) fn in_promotion(situation: &Situation<'_>, from: &PodName, goal: &Goal) -> Vec<String> {
-    let mut found = caveats(situation, from, NextLog::Other);
-    if let Goal::Exchange { candidate, .. } = goal {
-        found.extend(caveats(situation, candidate, NextLog::Other));
-    }
-    found
 }
 
 /// The caveats of a rolling restart.

@@ -5,25 +5,24 @@
 
 use jiff::Timestamp;
 
-use super::configuration::{self, Keeping};
-use super::consumers::{self, NextLog};
+use super::configuration::Settings;
 use super::crash_loop::is_server_down;
+use super::downtime::{self, Downtime, Start, Work};
+use super::draft::Draft;
 use super::objections::check_required_reads;
-use super::restart::member::{Replacement, replace};
-use super::restart::{check_single_member, is_primary};
-use super::stop::concerns_new_pod;
-use super::{Refusal, START_TIMEOUT, Situation, helper, hold, reconnect, redundancy_note};
-use crate::analyze::facts::{PodState, Row};
+use super::restart::check_single_member;
+use super::{Refusal, START_TIMEOUT, Situation, helper, hold, redundancy_note};
+use crate::analyze::facts::Row;
 use crate::analyze::{describe_exit, last_end};
 use crate::model::{
-    Claim, ContainerState, End, HELPER_LABEL, Known, Objection, Overrides, Pod, PodName, Role,
-    Rule, SavedCopy,
+    Claim, ContainerState, End, HELPER_LABEL, Objection, Overrides, Pod, PodName, Role, Rule,
+    SavedCopy,
 };
 use crate::phrase::{CommandLine, Text, kubectl, text};
 use crate::plan::{
-    AppliedWhen, Check, Confirmation, DebugStage, DebugTarget, Effect, Goal, MemberIs, ObjectRef,
-    OnFailure, OnInterruption, Phase, Plan, PlannedState, Run, RunId, SafeTo, SetHas, Step,
-    Summary, Timeout, Undo,
+    AppliedWhen, Check, Confirmation, DebugStage, DebugTarget, DowntimeStage, Effect, Goal,
+    MemberIs, ObjectRef, OnInterruption, Phase, Plan, Returns, Run, RunId, Step, Summary, Timeout,
+    Undo,
 };
 
 /// The timeout of the shell, and of a copy.
@@ -97,8 +96,7 @@ pub fn plan(
     );
     let by = |effect| Undo::by(effect, AppliedWhen::Idempotent, Vec::new());
 
-    let keeping = Keeping::for_restart(situation, member);
-    let mut steps = stop_steps(situation, member, keeping.as_ref(), &mut plan);
+    let mut steps = Vec::new();
     match &request.copy {
         Some(CopyMethod::Mover) => {
             let undo = by(target.effect(DebugStage::Discard));
@@ -136,15 +134,29 @@ pub fn plan(
     };
     plan.summary.clients = outage(situation, member, "the shell has ended");
 
+    steps.push(while_down(member, target.effect(DebugStage::Shell), undo));
+
     // Until the shell opens, nothing is lost if the member simply starts again.
-    let before = Phase {
+    let rules = Phase {
         on_interruption: OnInterruption::RollBack,
-        ..Phase::of(steps)
+        ..Phase::default()
     };
-    let shell = before.with([while_down(member, target.effect(DebugStage::Shell), undo)]);
-    let settings = keeping.map(|keeping| keeping.restore);
-    let [release, wait] = start_phases(situation, member, settings, &mut plan);
-    Ok(plan.with_phases([before, shell, release, wait]))
+    let downtime = Downtime::of(
+        situation,
+        downtime::stopped(situation, member, Returns::Repaired),
+    );
+    let work = Work {
+        while_down: vec![rules.with(steps), release(member)],
+        start: Some(start(situation, member)),
+        ..hold_and_stop(situation, &downtime, member, rules)
+    };
+    plan.interim_notes = stop_notes(situation, member);
+    if downtime.settings.restore.is_some() {
+        plan.interim_notes.push(text!(
+            "unsaved settings are lost if {member} fails to start"
+        ));
+    }
+    Ok(downtime.plan(Draft::new(plan), work))
 }
 
 /// Plans the undo of a run that has a copy. [`restore_objections`] decides whether it may start.
@@ -179,18 +191,28 @@ pub fn restore(
         word: member.to_string(),
     });
 
-    let mut steps = Vec::new();
-    if !is_still_held(situation, run, member) {
-        steps = stop_steps(situation, member, None, &mut plan);
-    }
+    let mut downtime = Downtime::of(
+        situation,
+        downtime::stopped(situation, member, Returns::Repaired),
+    );
+    // The copy has the file with the settings that the run has saved.
+    let saved = run.plan.first_step_of(DowntimeStage::RestoreSettings);
+    let saved = saved.and_then(|step| run.plan.step(step)).cloned();
+    downtime.settings = Settings::restoring(situation, member, saved);
+
+    let mut work = if is_still_held(situation, run, member) {
+        Work::default()
+    } else {
+        hold_and_stop(situation, &downtime, member, Phase::default())
+    };
     let undo = Undo::Impossible {
         why: "the files are overwritten".into(),
     };
-    steps.push(while_down(member, target.effect(DebugStage::Restore), undo));
-    // The copy has the file with the settings that the run has saved.
-    let settings = configuration::restore_step(situation, &run.plan);
-    let [release, wait] = start_phases(situation, member, settings, &mut plan);
-    plan.with_phases([Phase::of(steps), release, wait])
+    let overwrite = while_down(member, target.effect(DebugStage::Restore), undo);
+    work.while_down = vec![Phase::of([overwrite]), release(member)];
+    work.start = Some(start(situation, member));
+    plan.interim_notes = stop_notes(situation, member);
+    downtime.plan(Draft::new(plan), work)
 }
 
 /// The reasons not to return a member to its copy.
@@ -320,7 +342,7 @@ fn check_pod(situation: &Situation<'_>, member: &PodName) -> Option<Objection> {
 }
 
 /// The reasons against a restart, without those that the plan states or that a crash makes moot.
-fn check_stop(situation: &Situation<'_>, row: &Row) -> Vec<Objection> {
+pub(super) fn check_stop(situation: &Situation<'_>, row: &Row) -> Vec<Objection> {
     let is_down = is_server_down(situation, &row.pod);
     let mut moot = Vec::new();
     if is_down {
@@ -342,36 +364,6 @@ fn check_stop(situation: &Situation<'_>, row: &Row) -> Vec<Objection> {
     let mut found = check_single_member(situation, row);
     found.retain(|objection| !moot.contains(&objection.rule));
     found
-}
-
-/// Runs the checks again, immediately before the member stops.
-pub(super) fn recheck(
-    situation: &Situation<'_>,
-    plan: &Plan,
-    pod: &ObjectRef,
-    state: PlannedState,
-) -> Vec<Objection> {
-    let member = PodName(pod.name.clone());
-    let is_planned = situation
-        .pod(&member)
-        .is_some_and(|found| found.meta.uid == pod.uid);
-    let row = match situation.row_of(&member) {
-        Some(row) if is_planned => row,
-        Some(_) | None => {
-            let reason = format!("pod/{member} was deleted by another user or controller");
-            return vec![Rule::Changed.permanent(reason)];
-        }
-    };
-
-    let mut found = check_stop(situation, row);
-    // The engine's steps have changed its settings, or taken the member out of service.
-    if state == PlannedState::Drained {
-        found.retain(|objection| objection.rule != Rule::Allocation);
-        if row.role == Known::Value(Role::Detached) {
-            found.retain(|objection| concerns_new_pod(objection.rule));
-        }
-    }
-    plan.overrides().remaining(found)
 }
 
 /// The reason why the volumes of a member cannot be copied.
@@ -434,123 +426,48 @@ pub fn download_command(situation: &Situation<'_>, member: &PodName) -> Option<C
     Some(line.running(&tar).followed_by(&format!("> {member}.tar")))
 }
 
-/// Holds and stops a member, and adds the consequences to the plan.
-fn stop_steps(
+fn hold_and_stop(
     situation: &Situation<'_>,
+    downtime: &Downtime<'_>,
     member: &PodName,
-    keeping: Option<&Keeping>,
-    plan: &mut Plan,
-) -> Vec<Step> {
-    let Some(mut row) = situation.row_of(member).cloned() else {
-        return Vec::new();
+    rules: Phase,
+) -> Work {
+    // A member without a pod is refused.
+    let Some(pod) = situation.pod(member) else {
+        return Work::default();
     };
-    // Without a readiness probe, a pod is ready between two crashes. The plan must not change then.
-    let is_down = is_server_down(situation, member);
-    if is_down {
-        row.state = PodState::NotReady(String::new());
+    let mut runs_again = Vec::new();
+    if downtime.undo_needs_member() {
+        runs_again.push(Check::Member(member.clone(), MemberIs::Ready));
     }
-    // As in a drain, nothing may depend on the time or the state in which the member returns.
-    let replacement = Replacement {
-        as_primary: is_primary(situation, &row),
-        is_awaited: false,
-        safe_to: |pod, state| SafeTo::Debug { pod, state },
-    };
-    let Some(stop) = replace(situation, &row, &replacement, plan.clone()) else {
-        return Vec::new();
-    };
-    if !is_down {
-        plan.caveats = consumers::caveats(situation, member, NextLog::Same);
-        plan.caveats.extend(configuration::restart_caveats(
-            situation,
-            member,
-            keeping.is_some(),
-        ));
-        plan.interim_notes.extend(situation.restart_note());
-        plan.interim_notes.extend(situation.stop_notes(member));
-        plan.interim_notes
-            .extend(redundancy_note(situation, member, None));
+    let has_stopped = vec![Check::Member(member.clone(), MemberIs::HeldDown)];
+    Work {
+        before_stop: vec![rules.with([hold::hold(member, runs_again)])],
+        ..downtime.eviction(&ObjectRef::of(&pod.meta), rules, has_stopped)
     }
-
-    let mut steps: Vec<Step> = Vec::new();
-    if let Some(keeping) = keeping {
-        steps.push(keeping.save.clone());
-        plan.interim_notes.push(text!(
-            "unsaved settings are lost if {member} fails to start"
-        ));
-    }
-    for step in stop.steps() {
-        if !matches!(step.effect, Effect::Evict { .. } | Effect::DeletePod { .. }) {
-            steps.push(step.clone());
-            continue;
-        }
-        // The steps of the engine can be undone only in a member that runs.
-        let mut rejoined_when = Vec::new();
-        if steps.iter().any(|earlier| earlier.reversed().is_some()) {
-            rejoined_when.push(Check::Member(member.clone(), MemberIs::Ready));
-        }
-        steps.push(hold::hold(member, rejoined_when));
-
-        let mut deletion = step.clone();
-        deletion
-            .ensures
-            .push(Check::Member(member.clone(), MemberIs::HeldDown));
-        deletion.timeout = step
-            .timeout
-            .max(Timeout::seconds(situation.pod_stop_seconds()));
-        steps.push(deletion);
-        break;
-    }
-    steps
 }
 
-/// Deletes the helper pod and releases the member, waits for its start, and applies `settings`.
-fn start_phases(
-    situation: &Situation<'_>,
-    member: &PodName,
-    settings: Option<Step>,
-    plan: &mut Plan,
-) -> [Phase; 2] {
-    let mut release = hold::release(member);
-    if situation.is_primary(member) && hold::may_wait_for_lower_ordinal(situation, member, None) {
-        plan.may_create_pod = Some(member.clone());
+fn stop_notes(situation: &Situation<'_>, member: &PodName) -> Vec<Text> {
+    if is_server_down(situation, member) {
+        return Vec::new();
     }
-    if plan.may_create_pod.is_some() {
-        release
-            .ensures
-            .push(Check::Set(SetHas::Pods(vec![member.clone()])));
-    }
+    let mut notes = Vec::from_iter(situation.restart_note());
+    notes.extend(situation.stop_notes(member));
+    notes.extend(redundancy_note(situation, member, None));
+    notes
+}
 
-    let effect = Effect::Wait {
-        description: format!("wait for {member} to start"),
-    };
-    let mut wait = Step::idempotent(
-        effect,
-        Undo::not_needed("it changes nothing"),
-        REPAIRED_TIMEOUT,
-    );
-    wait.ensures = vec![
-        Check::Member(member.clone(), MemberIs::NotCrashed),
-        Check::Member(member.clone(), MemberIs::Responding),
-    ];
-    let mut steps = Vec::new();
-    if situation.topology.has_role(member) {
-        wait.timeout = START_TIMEOUT;
-        steps.extend(reconnect::after(situation, member, wait));
-        steps.extend(situation.manager_cleanup(true));
+fn release(member: &PodName) -> Phase {
+    Phase::of([helper::delete_step(member), hold::release(member)])
+}
+
+fn start(situation: &Situation<'_>, member: &PodName) -> Start {
+    let timeout = if situation.topology.has_role(member) {
+        START_TIMEOUT
     } else {
-        steps.push(wait);
-    }
-    // Replicas may log in as a user that only this step creates again.
-    if let Some(settings) = settings {
-        steps.insert(1, settings);
-    }
-
-    // A member that still crashes must not block the next attempt.
-    let wait = Phase {
-        on_failure: OnFailure::Conclude,
-        ..Phase::of(steps)
+        REPAIRED_TIMEOUT
     };
-    [Phase::of([helper::delete_step(member), release]), wait]
+    Start::until_responding(member, timeout)
 }
 
 fn while_down(member: &PodName, effect: Effect, undo: Undo) -> Step {

@@ -13,12 +13,13 @@
 use jiff::Timestamp;
 use serde::Serialize;
 
+use super::draft::Draft;
 use super::migrate::scheduling_conflicts;
 use super::promote::{Method, why_primary_stays};
-use super::restart::member::{Replacement, replace};
+use super::restart::member::replace;
 use super::restart::{check_stop, is_primary, replicas_of};
 use super::stop::{Disruption, concerns_new_pod};
-use super::{Promote, Situation, candidates, holds_clients};
+use super::{Promote, Situation, can_pause_clients, candidates, downtime};
 use crate::analyze::facts::{PodState, Row};
 use crate::engine;
 use crate::model::{
@@ -27,7 +28,7 @@ use crate::model::{
 };
 use crate::phrase::{CommandLine, count, kubectl, list, text};
 use crate::plan::{
-    AppliedWhen, Check, Effect, Goal, NodeIs, ObjectRef, Phase, Plan, PlannedState, RunId, SafeTo,
+    AppliedWhen, Check, Effect, Goal, NextNode, NodeIs, ObjectRef, Phase, Plan, Returns, RunId,
     Step, Timeout, Undo, When,
 };
 
@@ -420,7 +421,7 @@ fn check_departure(
 }
 
 /// The reasons against evicting a member from a cordoned node.
-fn check_eviction(
+pub(super) fn check_eviction(
     situation: &Situation<'_>,
     row: &Row,
     moves: bool,
@@ -530,10 +531,9 @@ fn clients(
     switchover: Option<&Switchover>,
 ) -> Clients {
     let serves_alone = situation.is_alone() || situation.is_primary(&row.pod);
-    let is_paused = || way != Way::Migrate && holds_clients(situation, &row.pod);
     match (switchover, way, row.sessions.value()) {
         (_, Way::Stopped, _) => Clients::Nothing,
-        (Some(_), ..) if holds_clients(situation, &row.pod) => Clients::Wait,
+        (Some(_), ..) if can_pause_clients(situation, &row.pod) => Clients::Wait,
         (
             Some(Switchover {
                 is_exchange: true, ..
@@ -542,7 +542,7 @@ fn clients(
         ) => Clients::Restart,
         (Some(_), ..) if is_primary(situation, row) => Clients::Switchover,
         (None, Way::Stop, _) if serves_alone => Clients::Outage,
-        (None, ..) if serves_alone && is_paused() => Clients::Wait,
+        (None, ..) if serves_alone && can_pause_clients(situation, &row.pod) => Clients::Wait,
         (None, ..) if serves_alone => Clients::Restart,
         _ if row.role.value().is_none() => Clients::Unknown,
         (.., Some(sessions)) if sessions.total() == 0 => Clients::Nothing,
@@ -594,70 +594,26 @@ pub fn evict(
     let situation = &situation.of_set(situation.set_of(member.as_str()))?;
     let row = situation.row_of(member)?;
     let moves = departure.way == Way::Move;
-    let replacement = Replacement {
-        as_primary: departure.switchover.is_none() && is_primary(situation, row),
-        // A member that is not ready now may not become ready on another node either.
-        is_awaited: moves && row.state == PodState::Ready,
-        safe_to: |pod, state| SafeTo::Evict { pod, state },
+    // A member that is not ready now may not become ready on another node either.
+    let returns = if moves && row.state == PodState::Ready {
+        Returns::Unchanged
+    } else {
+        Returns::Later
     };
+    let mut stopped = downtime::stopped(situation, member, returns);
+    stopped.is_primary &= departure.switchover.is_none();
+    stopped.next_node = if moves {
+        NextNode::Other
+    } else {
+        NextNode::Cordoned
+    };
+
     let goal = Goal::Evict {
         pod: member.clone(),
         moves,
     };
-    let mut plan = replace(
-        situation,
-        row,
-        &replacement,
-        situation.plan(id, now, goal, departure.accepted.clone()),
-    )?;
+    let mut draft = Draft::new(situation.plan(id, now, goal, departure.accepted.clone()));
     let node = ObjectRef::of(&situation.node(row.node.as_ref()?)?.meta);
-    plan.steps_mut()
-        .next()?
-        .requires
-        .push(Check::Node(node, NodeIs::Cordoned(true)));
-    Some(plan)
-}
-
-/// Runs the checks of an eviction again, immediately before the member is taken down.
-pub(super) fn recheck(
-    situation: &Situation<'_>,
-    plan: &Plan,
-    pod: &ObjectRef,
-    state: PlannedState,
-) -> Vec<Objection> {
-    let is_planned = |row: &&Row| {
-        situation
-            .pod(&row.pod)
-            .is_some_and(|found| found.meta.uid == pod.uid)
-    };
-    let Some(row) = situation.database.rows.iter().find(is_planned) else {
-        return vec![Rule::Changed.permanent(format!(
-            "pod/{} was deleted by another user or controller",
-            pod.name
-        ))];
-    };
-
-    let mut found = check_eviction(
-        situation,
-        row,
-        matches!(plan.goal, Goal::Evict { moves: true, .. }),
-        false,
-    );
-    if state == PlannedState::Drained {
-        // The engine's first steps have changed its settings, or taken the member out of service.
-        let is_out = row.role == Known::Value(Role::Detached);
-        found.retain(|objection| {
-            objection.rule != Rule::Allocation && (!is_out || concerns_new_pod(objection.rule))
-        });
-    }
-
-    if is_primary(situation, row) && state != PlannedState::Primary {
-        let reason = format!("{} has become the primary", row.pod);
-        found.push(
-            Rule::PrimaryKept
-                .permanent(reason)
-                .requirement("the plan is for a replica"),
-        );
-    }
-    plan.overrides().remaining(found)
+    draft.require([Check::Node(node, NodeIs::Cordoned(true))]);
+    replace(situation, stopped, draft)
 }

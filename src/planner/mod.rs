@@ -29,6 +29,8 @@ mod consumers;
 mod crash_loop;
 mod dead_node;
 pub mod debug;
+mod downtime;
+mod draft;
 pub mod drain;
 mod early_route;
 mod gitops;
@@ -39,7 +41,6 @@ mod migrate;
 mod objections;
 mod pooler;
 mod promote;
-mod reconnect;
 mod recover;
 pub mod recreate;
 mod rejected_login;
@@ -63,7 +64,7 @@ pub use migrate::{
     Cleanup, Migrate, Strategy, choose_volume, cleanup, members_with_leftovers, migrate,
     migration_state, successor,
 };
-pub use pooler::holds_clients;
+pub use pooler::can_pause_clients;
 pub use promote::checks::check_failover_permitted;
 pub use promote::{
     Candidate, Choice, Method, Promote, candidates, choose_method, measure_data_loss, no_replica,
@@ -84,7 +85,8 @@ pub use scope::{out_of_scope, scope_reads, validate};
 pub use situation::Situation;
 pub use stop::{outage_note, redundancy_note};
 pub use undo::{
-    check_reversible, leaves_primary_fenced, lost_source, promoting_pod, undo, undo_risks, way_back,
+    check_reversible, leaves_primary_fenced, lost_source, promoting_pod, stopped_by_undo, undo,
+    undo_risks, undo_with_downtime, way_back,
 };
 pub use verified::{require_verified_engine, unverified_objection};
 

@@ -1,4 +1,4 @@
-//! Holds the clients of PgBouncer while there is no primary, so that none of their transactions
+//! Pauses the clients of PgBouncer while there is no primary, so that none of their transactions
 //! fails.
 //!
 //! ```text
@@ -18,10 +18,7 @@ use crate::analyze::facts::poolers::{PoolWay, Pooler, RoutedPool, name, poolers}
 use crate::engines::pgbouncer::{self, PATIENCE_SECONDS, Pool};
 use crate::model::{Objection, PodName, Rule};
 use crate::phrase::{Text, text};
-use crate::plan::{
-    AppliedWhen, Check, Effect, Goal, ObjectRef, Operation, Outage, Phase, Plan, PodIs, Process,
-    Step, Timeout, Undo, UndoRules,
-};
+use crate::plan::{AppliedWhen, Effect, ObjectRef, Operation, Process, Step, Timeout, Undo};
 
 /// The longest pause for a switchover, in seconds.
 const SWITCHOVER_SECONDS: u64 = 30;
@@ -40,10 +37,10 @@ pub(super) fn find<'a>(situation: &Situation<'a>) -> Vec<Pooler<'a>> {
     )
 }
 
-/// Whether any clients of a primary can be held while it is down.
-pub fn holds_clients(situation: &Situation<'_>, primary: &PodName) -> bool {
-    !Pause::new(&find(situation), primary, |_| false)
-        .held
+/// Whether any clients of a primary can be paused while it is down.
+pub fn can_pause_clients(situation: &Situation<'_>, primary: &PodName) -> bool {
+    !Pools::new(&find(situation), primary, |_| false)
+        .paused
         .is_empty()
 }
 
@@ -66,27 +63,92 @@ pub(super) fn check_follow(situation: &Situation<'_>, primary: &PodName) -> Opti
     )
 }
 
-/// The poolers in front of a primary.
+/// The steps for the poolers in front of a primary. Each is `None` if no pooler needs it.
+pub(super) struct PoolerPause {
+    pub(super) notes: Vec<Text>,
+    seconds: u64,
+    verify: Option<Effect>,
+    pause: Option<Effect>,
+    resume: Option<Effect>,
+    disconnect: Option<Effect>,
+}
+
+impl PoolerPause {
+    /// For a primary that gets a new pod, as the `others` do.
+    pub(super) fn for_restart(
+        situation: &Situation<'_>,
+        primary: &PodName,
+        others: &[&PodName],
+    ) -> Self {
+        let is_deleted = |pod: &PodName| pod == primary || others.contains(&pod);
+        Pools::new(&find(situation), primary, is_deleted).plan(RESTART_SECONDS)
+    }
+
+    /// For a primary that another member replaces. `is_deleted` tells whether the plan deletes a
+    /// pod.
+    pub(super) fn for_switchover(
+        situation: &Situation<'_>,
+        primary: &PodName,
+        is_deleted: impl Fn(&PodName) -> bool,
+    ) -> Self {
+        Pools::new(&find(situation), primary, is_deleted).plan(SWITCHOVER_SECONDS)
+    }
+
+    /// Like [`Self::verify`], with an undo that resumes the poolers.
+    pub(super) fn prepare(&self) -> Option<Step> {
+        let undo = Undo::by(self.resume.clone()?, AppliedWhen::Idempotent, Vec::new());
+        Some(Step::idempotent(self.verify.clone()?, undo, TIMEOUT))
+    }
+
+    pub(super) fn pause(&self) -> Option<Step> {
+        let why = format!("a timer in the pod ends the pause after {} s", self.seconds);
+        Some(Step::idempotent(
+            self.pause.clone()?,
+            Undo::NotNeeded { why },
+            TIMEOUT,
+        ))
+    }
+
+    pub(super) fn resume(&self) -> Option<Step> {
+        self.resume.clone().map(without_undo)
+    }
+
+    /// Ends the sessions of the pooler in the pod of the old primary.
+    pub(super) fn disconnect(&self) -> Option<Step> {
+        self.disconnect.clone().map(without_undo)
+    }
+
+    pub(super) fn verify(&self) -> Option<Step> {
+        self.verify.clone().map(without_undo)
+    }
+}
+
+fn without_undo(effect: Effect) -> Step {
+    let undo = Undo::not_needed("clients must reach the primary");
+    Step::idempotent(effect, undo, TIMEOUT)
+}
+
+/// The poolers in front of a primary, by what a plan can do with them.
 #[derive(Default)]
-struct Pause<'p, 'a> {
+struct Pools<'p, 'a> {
     /// The poolers that are paused, each with its pools that lead to the primary.
-    held: Vec<(&'p Pooler<'a>, Vec<&'p RoutedPool<'a>>)>,
-    /// The poolers whose fallback pool is not paused, because that would hold other clients too.
-    partly_held: Vec<&'p Pooler<'a>>,
+    paused: Vec<(&'p Pooler<'a>, Vec<&'p RoutedPool<'a>>)>,
+    /// The poolers whose fallback pool is not paused, because that would pause other clients too.
+    partly_paused: Vec<&'p Pooler<'a>>,
     /// The pooler in the primary's own pod, whose clients would stay with a standby.
     local: Vec<(&'p Pooler<'a>, Vec<&'p RoutedPool<'a>>)>,
     /// The others, each with the reason why it is not paused.
-    unheld: Vec<(&'p Pooler<'a>, String)>,
+    unpaused: Vec<(&'p Pooler<'a>, String)>,
 }
 
-impl<'p, 'a> Pause<'p, 'a> {
+impl<'p, 'a> Pools<'p, 'a> {
     /// `is_deleted` tells whether the plan deletes a pod.
     fn new(
         poolers: &'p [Pooler<'a>],
         primary: &PodName,
         is_deleted: impl Fn(&PodName) -> bool,
     ) -> Self {
-        let mut pause = Self::default();
+        let mut sorted = Self::default();
         for pooler in poolers {
             // A pool that another user has paused is left alone, so that this run does not resume
             // it.
@@ -95,15 +157,15 @@ impl<'p, 'a> Pause<'p, 'a> {
             });
             let (mut local, remote): (Vec<_>, Vec<_>) =
                 pools.partition(|routed| matches!(routed.way, PoolWay::Local));
-            let (by_session, mut held): (Vec<_>, Vec<_>) = remote
+            let (by_session, mut paused): (Vec<_>, Vec<_>) = remote
                 .into_iter()
                 .partition(|routed| routed.pool.is_by_session);
-            if local.is_empty() && by_session.is_empty() && held.is_empty() {
+            if local.is_empty() && by_session.is_empty() && paused.is_empty() {
                 continue;
             }
 
             let has_unusual_name = || {
-                !held
+                !paused
                     .iter()
                     .chain(&local)
                     .all(|routed| has_plain_names(&routed.pool))
@@ -118,16 +180,16 @@ impl<'p, 'a> Pause<'p, 'a> {
                 None
             };
             if let Some(why) = obstacle {
-                pause.unheld.push((pooler, why.to_owned()));
+                sorted.unpaused.push((pooler, why.to_owned()));
                 continue;
             }
 
             if !by_session.is_empty() {
                 let why = "it pools by session";
-                pause.unheld.push((pooler, why.to_owned()));
+                sorted.unpaused.push((pooler, why.to_owned()));
             } else if !local.is_empty() {
                 let why = "it connects only to its own member";
-                pause.unheld.push((pooler, why.to_owned()));
+                sorted.unpaused.push((pooler, why.to_owned()));
             }
 
             // A statement for the fallback applies to all pools.
@@ -135,57 +197,51 @@ impl<'p, 'a> Pause<'p, 'a> {
             if is_part(&local) {
                 local.retain(|routed| !routed.pool.is_fallback());
             }
-            if is_part(&held) && held.iter().any(|routed| routed.pool.is_fallback()) {
-                held.retain(|routed| !routed.pool.is_fallback());
-                pause.partly_held.push(pooler);
+            if is_part(&paused) && paused.iter().any(|routed| routed.pool.is_fallback()) {
+                paused.retain(|routed| !routed.pool.is_fallback());
+                sorted.partly_paused.push(pooler);
             }
 
-            if !held.is_empty() {
-                pause.held.push((pooler, held));
+            if !paused.is_empty() {
+                sorted.paused.push((pooler, paused));
             }
             if !local.is_empty() {
-                pause.local.push((pooler, local));
+                sorted.local.push((pooler, local));
             }
         }
-        pause
+        sorted
     }
 
-    fn verify(&self, undo: Undo) -> Step {
-        let effect = on_each(&self.held, "check that {} reaches the primary", |pools| {
-            pgbouncer::verify(&plain(pools))
-        });
-        Step::idempotent(effect, undo, TIMEOUT)
-    }
-
-    fn pause(&self, seconds: u64) -> Step {
-        let effect = on_each(&self.held, "pause {}", |pools| {
-            pgbouncer::pause(&plain(pools), seconds)
-        });
-        Step::idempotent(
-            effect,
-            Undo::NotNeeded {
-                why: format!("a timer in the pod ends the pause after {seconds} s"),
-            },
-            TIMEOUT,
-        )
-    }
-
-    fn resume(&self) -> Effect {
+    /// The pause, which lasts for at most `seconds`.
+    fn plan(&self, seconds: u64) -> PoolerPause {
         let is_by_pod = |routed: &&RoutedPool<'_>| {
             let has_cluster_ip =
                 matches!(routed.way, PoolWay::Service(service) if !service.is_headless());
             !has_cluster_ip
         };
-        on_each(
-            &self.held,
-            "resume {} once it reaches the primary",
-            |pools| pgbouncer::resume(&plain(pools), pools.iter().any(is_by_pod)),
-        )
+        PoolerPause {
+            notes: self.notes(seconds),
+            seconds,
+            verify: on_each(&self.paused, "check that {} reaches the primary", |pools| {
+                pgbouncer::verify(&plain(pools))
+            }),
+            pause: on_each(&self.paused, "pause {}", |pools| {
+                pgbouncer::pause(&plain(pools), seconds)
+            }),
+            resume: on_each(
+                &self.paused,
+                "resume {} once it reaches the primary",
+                |pools| pgbouncer::resume(&plain(pools), pools.iter().any(is_by_pod)),
+            ),
+            disconnect: on_each(&self.local, "disconnect the clients of {}", |pools| {
+                pgbouncer::disconnect(&plain(pools))
+            }),
+        }
     }
 
     fn notes(&self, seconds: u64) -> Vec<Text> {
         let mut notes = Vec::new();
-        if !self.held.is_empty() {
+        if !self.paused.is_empty() {
             notes.push(text!(
                 "clients of PgBouncer wait, and get no error, unless a transaction is open for \
                  more than {PATIENCE_SECONDS} s; the pause ends by itself after {seconds} s"
@@ -193,11 +249,11 @@ impl<'p, 'a> Pause<'p, 'a> {
         }
 
         let groups = self
-            .unheld
+            .unpaused
             .iter()
             .map(|(pooler, why)| (why, pooler.pod.meta.name.as_str()))
             .into_group_map();
-        let unheld = groups.into_iter().sorted().map(|(why, pods)| {
+        let unpaused = groups.into_iter().sorted().map(|(why, pods)| {
             text!(
                 "{} is not paused, because {why}: open transactions fail, and new ones may fail or \
                  wait for up to server_login_retry (15 s by default)",
@@ -205,7 +261,7 @@ impl<'p, 'a> Pause<'p, 'a> {
             )
         });
         let pods: Vec<&str> = self
-            .partly_held
+            .partly_paused
             .iter()
             .map(|pooler| pooler.pod.meta.name.as_str())
             .collect();
@@ -217,7 +273,7 @@ impl<'p, 'a> Pause<'p, 'a> {
             ));
         }
 
-        notes.extend(unheld);
+        notes.extend(unpaused);
         notes
     }
 }
@@ -234,12 +290,15 @@ fn plain<'p>(pools: &[&'p RoutedPool<'_>]) -> Vec<&'p Pool> {
     pools.iter().map(|routed| &routed.pool).collect()
 }
 
-/// One effect for several poolers. `{}` in the description stands for them.
+/// One effect for several poolers, if there are any. `{}` in the description stands for them.
 fn on_each<'a>(
     poolers: &[(&Pooler<'a>, Vec<&RoutedPool<'a>>)],
     description: &str,
     operation: impl Fn(&[&RoutedPool<'a>]) -> Operation,
-) -> Effect {
+) -> Option<Effect> {
+    if poolers.is_empty() {
+        return None;
+    }
     let pods: Vec<&str> = poolers
         .iter()
         .map(|(pooler, _)| pooler.pod.meta.name.as_str())
@@ -250,142 +309,8 @@ fn on_each<'a>(
         operation: operation(pools),
     };
     let description = description.replace("{}", &name(&pods));
-    Effect::Poolers {
+    Some(Effect::Poolers {
         commands: poolers.iter().map(command).collect(),
         description,
-    }
-}
-
-fn no_undo() -> Undo {
-    Undo::NotNeeded {
-        why: "clients must reach the primary".to_owned(),
-    }
-}
-
-/// Adds the pause to the plan of a switchover from `primary`.
-pub(super) fn around_switchover(
-    situation: &Situation<'_>,
-    primary: &PodName,
-    mut plan: Plan,
-) -> Plan {
-    let poolers = find(situation);
-    let pause = Pause::new(&poolers, primary, |pod| plan.deletes_pod(pod));
-    let seconds = if let Goal::Exchange { .. } = plan.goal {
-        RESTART_SECONDS
-    } else {
-        SWITCHOVER_SECONDS
-    };
-    plan.interim_notes.extend(pause.notes(seconds));
-
-    let is_down = |phase: &Phase| phase.outage == Some(Outage::Down);
-    let Some(first) = plan.phases.iter().position(is_down) else {
-        return plan;
-    };
-
-    let last = plan.phases.iter().rposition(is_down).unwrap_or(first);
-    let like = |phase: &Phase, step| Phase {
-        undo: UndoRules::default(),
-        ..phase.with([step])
-    };
-    if !pause.local.is_empty() {
-        let effect = on_each(&pause.local, "disconnect the clients of {}", |pools| {
-            pgbouncer::disconnect(&plain(pools))
-        });
-        plan.phases.insert(
-            last + 1,
-            Phase::of([Step::idempotent(effect, no_undo(), TIMEOUT)]),
-        );
-    }
-
-    if pause.held.is_empty() {
-        return plan;
-    }
-    let verify = like(
-        &plan.phases[0],
-        pause.verify(Undo::by(
-            pause.resume(),
-            AppliedWhen::Idempotent,
-            Vec::new(),
-        )),
-    );
-    let hold = like(&plan.phases[first], pause.pause(seconds));
-    let resume = Phase {
-        outage: Some(Outage::Down),
-        ..Phase::of([Step::idempotent(pause.resume(), no_undo(), TIMEOUT)])
-    };
-    plan.phases.push(Phase::of([pause.verify(no_undo())]));
-    plan.phases.insert(last + 1, resume);
-    plan.phases.insert(first, hold);
-    plan.phases.insert(
-        0,
-        Phase {
-            outage: None,
-            is_batch: false,
-            ..verify
-        },
-    );
-    plan
-}
-
-/// Adds the pause to the plan that replaces the pod of a primary. That plan has one phase.
-pub(super) fn around_restart(situation: &Situation<'_>, primary: &PodName, mut plan: Plan) -> Plan {
-    let poolers = find(situation);
-    let pause = Pause::new(&poolers, primary, |pod| pod == primary);
-    plan.interim_notes.extend(pause.notes(RESTART_SECONDS));
-    if pause.held.is_empty() {
-        return plan;
-    }
-
-    let eviction = plan.steps().enumerate().find_map(|(at, step)| {
-        if let Effect::Evict { pod } = &step.effect {
-            Some((at, pod.clone()))
-        } else {
-            None
-        }
-    });
-    let Some((at, pod)) = eviction else {
-        return plan;
-    };
-    let [phase] = &plan.phases[..] else {
-        return plan;
-    };
-    let (before, [evict, wait, after @ ..]) = phase.steps.split_at(at) else {
-        return plan;
-    };
-
-    // The checks of the eviction run before the pause, and the wait for the replicas after it:
-    // clients must wait for neither.
-    let hold = Step {
-        requires: evict.requires.clone(),
-        ..pause.pause(RESTART_SECONDS)
-    };
-    let effect = Effect::Wait {
-        description: format!("wait for the new pod of {primary}"),
-    };
-    let is_back = Step {
-        effect,
-        ensures: vec![Check::Pod(pod, PodIs::Replaced)],
-        ..wait.clone()
-    };
-    let paused = [
-        hold,
-        evict.clone(),
-        is_back,
-        Step::idempotent(pause.resume(), no_undo(), TIMEOUT),
-    ];
-    let phases = [
-        phase.with(before.iter().cloned()),
-        Phase {
-            outage: Some(Outage::Down),
-            ..phase.with(paused)
-        },
-        phase.with(
-            [wait]
-                .into_iter()
-                .chain(after)
-                .cloned()
-                .chain([pause.verify(no_undo())]),
-        ),
-    ];
-    plan.with_phases(phases)
+    })
 }

@@ -40,6 +40,7 @@ pub fn validate(plan: &Plan) -> Result<(), String> {
             .iter()
             .map(|down| &down.pod)
             .chain(&plan.may_create_pod)
+            .chain(plan.stopped.iter().map(|stopped| &stopped.name))
             .all(|pod| is_member(plan, pod.as_str())),
         "it refers to a member of another StatefulSet",
     )?;

@@ -14,7 +14,7 @@ use crate::model::{
 };
 use crate::phrase::{CommandLine, Text, kubectl};
 use crate::plan::{
-    BoundVolume, FORMAT, Goal, ObjectRef, Origin, Plan, RunId, Step, Summary, WorkloadRef,
+    BoundVolume, FORMAT, Goal, ObjectRef, Origin, Plan, RunId, Stage, Step, Summary, WorkloadRef,
 };
 
 /// Additional time for the kubelet to stop a pod after its grace period, in seconds.
@@ -136,6 +136,7 @@ impl<'a> Situation<'a> {
             unreachable: Vec::new(),
             left_down: Vec::new(),
             may_create_pod: None,
+            stopped: None,
             part_of: None,
             claims: self
                 .snapshot
@@ -245,13 +246,12 @@ impl<'a> Situation<'a> {
         self.with_answers(self.engine.promoter.as_ref()?.manager.check_no_other)
     }
 
-    /// The steps that make a failover manager forget former pods: those that it lists now, or any
-    /// that it lists `after_restart`.
-    pub(super) fn manager_cleanup(&self, after_restart: bool) -> Vec<Step> {
+    /// The steps that make a failover manager forget former pods that it still lists.
+    pub(super) fn manager_cleanup(&self) -> Vec<Step> {
         let Some(promoter) = &self.engine.promoter else {
             return Vec::new();
         };
-        self.with_answers(|answers| (promoter.manager.forget_former_pods)(answers, after_restart))
+        self.with_answers(promoter.manager.forget_former_pods)
     }
 
     /// The name with the namespace: `statefulset/db in shop`.
@@ -418,7 +418,7 @@ impl<'a> Situation<'a> {
         let found = self.pod(&PodName(planned.name.clone())).filter(|pod| {
             pod.meta.uid == planned.uid
                 || self.has_planned_claims(plan, pod)
-                || super::configuration::continues_on_copy(plan, &planned.name)
+                || continues_on_copy(plan, &planned.name)
         });
         let gap = [Resource::Pods, Resource::Claims]
             .into_iter()
@@ -684,4 +684,16 @@ impl<'a> Situation<'a> {
             self.container,
         )
     }
+}
+
+/// Whether a plan copies the volumes of a member, and then runs a command in its new pod.
+fn continues_on_copy(plan: &Plan, member: &str) -> bool {
+    let Some((swap, relocation)) = plan.stage(Stage::Swap) else {
+        return false;
+    };
+    let runs_in_member =
+        |step: &Step| !step.effect.operations().is_empty() && step.effect.members() == [member];
+    !relocation.empty
+        && relocation.member.as_str() == member
+        && plan.steps().skip(swap).any(runs_in_member)
 }

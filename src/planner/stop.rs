@@ -7,6 +7,7 @@ use crate::analyze::facts::{PodState, Row};
 use crate::engine::FollowEmpty;
 use crate::model::{Code, EphemeralKind, Needs, Objection, Overrides, Part, PodName, Role, Rule};
 use crate::phrase::{Text, kubectl, text};
+use crate::plan::{ObjectRef, Plan};
 
 const NEEDS_OTHERS: &str = "the other members must work without it while it is down";
 
@@ -72,6 +73,51 @@ pub(super) fn may_stop(
         Disruption::Restart | Disruption::Move | Disruption::Rebuild => {}
     }
     found
+}
+
+/// Runs the checks of a command again, immediately before the planned `pod` is taken down.
+/// Overrides are not applied yet.
+pub(super) fn recheck(
+    situation: &Situation<'_>,
+    plan: &Plan,
+    pod: &ObjectRef,
+    is_prepared: bool,
+    objections: impl FnOnce(&Row) -> Vec<Objection>,
+) -> Vec<Objection> {
+    let member = PodName(pod.name.clone());
+    let is_planned = situation
+        .pod(&member)
+        .is_some_and(|found| found.meta.uid == pod.uid);
+    let (Some(row), true) = (situation.row_of(&member), is_planned) else {
+        let reason = format!("pod/{member} was deleted by another user or controller");
+        let rule = "only the planned pod is stopped";
+        return vec![Rule::Changed.permanent(reason).requirement(rule)];
+    };
+
+    let mut found = Vec::new();
+    let is_for_primary = plan
+        .stopped
+        .as_ref()
+        .is_some_and(|stopped| stopped.is_primary);
+    if super::restart::is_primary(situation, row) && !is_for_primary {
+        let reason = format!("{member} has become the primary");
+        let rule = "the plan is for a replica";
+        found.push(Rule::PrimaryKept.permanent(reason).requirement(rule));
+    }
+    found.extend(objections(row));
+    if is_prepared {
+        found.retain(|objection| applies_once_prepared(row, objection.rule));
+    }
+    found
+}
+
+/// Whether a rule still applies after the engine's steps. They change its settings, or take the
+/// member out of service, which only its restart ends.
+pub(super) fn applies_once_prepared(row: &Row, rule: Rule) -> bool {
+    if row.role.value() == Some(&Role::Detached) {
+        return concerns_new_pod(rule);
+    }
+    !matches!(rule, Rule::Allocation | Rule::MovedUnready)
 }
 
 /// Whether a former primary gets its data back. A node of a sharded cluster would lose its ID too.

@@ -2,12 +2,16 @@
 
 use jiff::Timestamp;
 
+use super::adopt::ReplicaUndo;
+use super::downtime::{self, Downtime, Start, Work};
+use super::draft::Draft;
+use super::{START_TIMEOUT, Situation};
 use crate::model::{Objection, PodName, Rule, Snapshot, Verdict};
 use crate::phrase::{Text, kubectl, text};
 use crate::plan::{
-    Check, Effect, EngineCheck, Goal, MemberIs, ObjectRef, Phase, Plan, Progress, RelocatedClaim,
-    ResizeEffect, RolesHave, Run, RunId, SafeTo, SetHas, Stage, Step, Timeout, Undo, UndoRules,
-    VolumeChoice, VolumeIs, When,
+    Check, DowntimeStage, Effect, EngineCheck, Goal, MemberIs, ObjectRef, Phase, Plan, Progress,
+    RelocatedClaim, ResizeEffect, Returns, RolesHave, Run, RunId, SafeTo, SetHas, Stage, Step,
+    StoppedMember, Timeout, Undo, UndoRules, VolumeChoice, VolumeIs, When,
 };
 
 /// The minimum timeout of a step. A short timeout of the run may be why it stopped, and must not
@@ -22,7 +26,67 @@ pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
     {
         return plan;
     }
+    let (plan, steps) = reverse(run, id, now, |_| false);
+    plan.with_phases([steps])
+}
 
+/// The member that a run has started with other data, and that its undo must stop again.
+pub fn stopped_by_undo(run: &Run) -> Option<&StoppedMember> {
+    let stopped = run.plan.stopped.as_ref()?;
+    let has_other_data = matches!(stopped.returns, Returns::Replaced | Returns::Rebuilt);
+    (has_other_data && run.has_reached_start() && run.irreversible_reason().is_none())
+        .then_some(stopped)
+}
+
+/// Plans the undo of a run as a downtime of the member that is [`stopped_by_undo`]. The server has
+/// other data than the journal knows of, so its preparation is planned from the present state.
+pub fn undo_with_downtime(
+    situation: &Situation<'_>,
+    run: &Run,
+    earlier: &StoppedMember,
+    id: RunId,
+    now: Timestamp,
+) -> Plan {
+    let member = &earlier.name;
+    let replicas = if earlier.returns == Returns::Replaced {
+        ReplicaUndo::of(situation, &run.plan, member)
+    } else {
+        ReplicaUndo::default()
+    };
+    let (mut plan, reversed) = reverse(run, id, now, |effect| replicas.replaces_undo_of(effect));
+    plan.left_down = replicas.left_down;
+
+    // The first step reverts the start of the member, and its checks refuse the whole undo.
+    let Some((stop, while_down)) = reversed.steps.split_first() else {
+        return plan;
+    };
+    // On its old volumes, the member works only if it did before.
+    let is_awaited = earlier.is_working && !run.undo_violates(Rule::OldRole);
+    let work = Work {
+        requires: stop.requires.clone(),
+        before_stop: vec![reversed.with(replicas.stop)],
+        stop: vec![reversed.with([stop.clone()])],
+        while_down: vec![
+            reversed.with(while_down.to_vec()),
+            reversed.with(replicas.release),
+        ],
+        start: is_awaited.then(|| Start::until_responding(member, START_TIMEOUT)),
+        ..Work::default()
+    };
+
+    let mut working = replicas.stopped;
+    working.retain(|replica| downtime::is_working(situation, replica));
+    let stopped = downtime::stopped(situation, member, earlier.returns);
+    Downtime::together_with(situation, stopped, &working).plan(Draft::new(plan), work)
+}
+
+/// An undo without phases, and the phase that reverts all effects which are not `skipped`.
+fn reverse(
+    run: &Run,
+    id: RunId,
+    now: Timestamp,
+    is_skipped: impl Fn(&Effect) -> bool,
+) -> (Plan, Phase) {
     let guards = || run.undo_rules().flat_map(|rules| &rules.requires).cloned();
     let mut steps = Vec::new();
     let mut notes = Vec::new();
@@ -31,6 +95,9 @@ pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
         .stage(Stage::Protect)
         .is_some_and(|(step, _)| run.progress(step) == Progress::Done);
     for (index, step, rules) in reverse_order(run) {
+        if is_skipped(&step.effect) {
+            continue;
+        }
         let may_restore_claim = matches!(
             (&step.undo, &step.effect),
             (Undo::PointOfNoReturn { .. }, Effect::Relocate { .. })
@@ -55,8 +122,9 @@ pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
         let Some(mut reversed) = step.reversed() else {
             continue;
         };
-        // `kubectl apply` may have restored the replicas already.
-        reversed.when = if matches!(step.effect, Effect::SetReplicas { .. }) {
+        // `kubectl apply` may have restored the replicas already, and a drain ends with its pod.
+        let is_drain = run.plan.first_step_of(DowntimeStage::Drain) == Some(index);
+        reversed.when = if is_drain || matches!(step.effect, Effect::SetReplicas { .. }) {
             When::UnlessApplied
         } else {
             when
@@ -106,16 +174,17 @@ pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
             of: run.plan.id.clone(),
         },
     );
-    Plan {
+    let plan = Plan {
         made_at: now,
         unverified: run.plan.unverified,
         notes,
         ..plan
-    }
-    .with_phases([Phase {
+    };
+    let phase = Phase {
         holds_after_resume: Vec::from_iter(roles_known),
         ..Phase::of(steps)
-    }])
+    };
+    (plan, phase)
 }
 
 /// The pod of the candidate of an exchange, if an [`undo`] needs it and no new one could start.

@@ -357,6 +357,7 @@ mod tests {
             unreachable: Vec::new(),
             left_down: Vec::new(),
             may_create_pod: None,
+            stopped: None,
             part_of: None,
             claims: Vec::new(),
             notes: notes.iter().map(|note| (*note).into()).collect(),

@@ -267,6 +267,7 @@ impl AddFlags for Plan {
             may_create_pod: _,
             claims: _,
             part_of: _,
+            stopped: _,
         } = self;
         notes.add_flags(flags);
         cleanup_notes.add_flags(flags);
@@ -288,6 +289,8 @@ impl AddFlags for Phase {
             on_interruption: _,
             must_be_watched: _,
             ends_pause: _,
+            stage: _,
+            pause: _,
         } = self;
         steps.add_flags(flags);
         undo.add_flags(flags);

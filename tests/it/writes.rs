@@ -49,6 +49,7 @@ fn plan() -> Plan {
         unreachable: Vec::new(),
         left_down: Vec::new(),
         may_create_pod: None,
+        stopped: None,
         part_of: None,
         claims: Vec::new(),
         phases: Vec::new(),

@@ -7,7 +7,7 @@ use crate::recorded;
 use crate::scene::{Scene, steps_of};
 
 /// Returns a section of a recording; each starts with `== NAME`.
-fn section(recording: &str, name: &str) -> Option<String> {
+pub(crate) fn section(recording: &str, name: &str) -> Option<String> {
     let sections = recording
         .split("== ")
         .filter_map(|section| section.split_once('\n'));

@@ -234,6 +234,8 @@ pub(crate) struct Cluster {
     pub(crate) spreads_pods: bool,
     /// The name of a pod that the scheduler starts without a result of its readiness probe.
     pub(crate) unprobed_pod: Option<&'static str>,
+    /// The name of a pod that the scheduler starts in a crash loop.
+    pub(crate) crashing_pod: Option<&'static str>,
     /// Whether the EndpointSlice controller runs.
     pub(crate) updates_endpoints: bool,
     pub(crate) kubernetes: Kubernetes,
@@ -276,6 +278,7 @@ impl Cluster {
             has_scheduler: false,
             spreads_pods: false,
             unprobed_pod: None,
+            crashing_pod: None,
             updates_endpoints: true,
             kubernetes: Kubernetes::V1_34,
             distort_patch: |_| (),

@@ -87,6 +87,7 @@ mod debug;
 mod debug_log;
 mod deletion;
 mod directories;
+mod downtime;
 mod drain;
 mod early_route;
 mod elasticsearch;

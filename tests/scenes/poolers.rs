@@ -34,7 +34,7 @@ pub(crate) fn with_sidecar(answer: String) -> Scene {
     scene
 }
 
-fn with_pool(host: &str, mode: &str) -> Scene {
+pub(crate) fn with_pool(host: &str, mode: &str) -> Scene {
     with_sidecar(format!(
         "== databases\nname\thost\tport\tpaused\n\
          shop\t{host}\t5432\t0\n== pool_mode\n\

@@ -170,6 +170,14 @@ impl Cluster {
                 elements(&pod["spec"]["containers"]).map(running).collect::<Vec<_>>(),
             "conditions": [{"type": "Ready", "status": "True", "lastTransitionTime": START}],
         });
+        if self.crashing_pod == Some(name_of(pod)) {
+            status["conditions"][0]["status"] = json!("False");
+            let server = &mut status["containerStatuses"][0];
+            server["ready"] = json!(false);
+            server["restartCount"] = json!(2);
+            server["state"] = json!({"waiting": {"reason": "CrashLoopBackOff"}});
+            server["lastState"] = json!({"terminated": {"exitCode": 7}});
+        }
         if self.unprobed_pod == Some(name_of(pod)) {
             status["conditions"][0]["status"] = json!("False");
             let server = &mut status["containerStatuses"][0];

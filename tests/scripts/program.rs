@@ -8,14 +8,16 @@ use std::time::{Duration, Instant};
 
 use kubectl_stateful::engine::{
     FailedPrimary, FailoverDetails, HelperTask, MemberServer, OldPrimary, Places, ProbeAnswers,
-    Promotion, PromotionRequest, Rejoin, Removal, RemovalRequest, SwitchoverDetails,
+    Promotion, PromotionRequest, Rejoin, Removal, RemovalRequest, StopRequest, SwitchoverDetails,
     SwitchoverPath, separate_configurations,
 };
 use kubectl_stateful::execute;
 use kubectl_stateful::model::{
     Answer, Configuration, Known, Outcome, Pod as PodModel, Probe, ProbeOutput, Role, Verdict,
 };
-use kubectl_stateful::plan::{Check, Effect, HELPER_INPUT, ObjectRef, Operation, Step, Undo};
+use kubectl_stateful::plan::{
+    Check, Effect, HELPER_INPUT, ObjectRef, Operation, Returns, Step, Undo,
+};
 
 use super::node::{COMMAND_TIMEOUT_SECONDS, Pod};
 use super::set::{StatefulSet, TIMEOUT, eventually};
@@ -484,7 +486,12 @@ impl StatefulSet {
     /// Plans the steps before the last member is stopped for a restart.
     pub(crate) fn steps_before_stop_of_last(&self) -> Vec<Step> {
         let plan = self.engine.restart.maintenance;
-        self.with_answers(|answers| plan(answers, &self.request_for_last()).before)
+        let stop = StopRequest {
+            member: self.request_for_last(),
+            returns: Returns::Unchanged,
+            is_failover: false,
+        };
+        self.with_answers(|answers| plan(answers, &stop).before)
     }
 
     fn request_for_last(&self) -> RemovalRequest<'_> {

@@ -158,8 +158,14 @@ pub(super) fn add_as_cause(
             || finding.is_acute()
             || !finding.is_cause()
             || is_planned(database, run, finding);
-        // The run may be unable to continue until a leftover is removed.
-        if !is_affected || finding.code == Code::RunLeftover {
+        // The run may be unable to continue until a leftover is removed, or its member repaired.
+        let keeps_from_starting = finding.is_cause()
+            && !is_planned(database, run, finding)
+            && run
+                .not_started
+                .as_ref()
+                .is_some_and(|member| finding.subject.is_pod(member));
+        if !is_affected || keeps_from_starting || finding.code == Code::RunLeftover {
             continue;
         }
         finding.caused_by = vec![outage.reference()];

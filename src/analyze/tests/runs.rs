@@ -22,6 +22,7 @@ fn without_db_0(states: &[RunState], role_of_db_1: Role) -> TestCluster {
         moves_primary: true,
         write_pause: None,
         debugged: None,
+        not_started: None,
         yields_to_failover: false,
         state,
     };

@@ -1,17 +1,14 @@
-//! The undo and the result of `debug`.
+//! The undo of `debug`.
 
 use super::{Change, run_id};
 use crate::analyze::Criteria;
 use crate::execute::effects::debug::Debugger;
-use crate::execute::{ExecutionTarget, LiveCluster, StopReason};
-use crate::failure::{Failure, FailureKind};
-use crate::model::{Objection, PodName, Rule};
-use crate::phrase::{Quote, Text, kubectl, text};
+use crate::execute::{ExecutionTarget, LiveCluster};
+use crate::failure::Failure;
+use crate::model::{Objection, Rule};
+use crate::phrase::{Text, kubectl, text};
 use crate::plan::{DebugStage, DebugTarget, Effect, Plan, RequiredReads, Run};
 use crate::planner::{Situation, debug};
-
-/// The lines of the log that are shown for a member that crashes.
-const LOG_LINES: usize = 4;
 
 impl Change<'_> {
     /// Plans the return to the copy of a run, from the present state of its member. Also returns
@@ -56,59 +53,6 @@ impl Change<'_> {
             debug::restore(&situation, run, target, run_id(now), now),
             objections,
         ))
-    }
-
-    /// The result of a run that has ended, although its member has not started.
-    pub(super) async fn start_failure(
-        &self,
-        stop: &StopReason,
-        run: &Run,
-        member: &PodName,
-    ) -> Failure {
-        let plan = &run.plan;
-        let (kind, why) = match stop {
-            StopReason::Failed { why, .. } => (FailureKind::Stopped, why.clone()),
-            StopReason::Interrupted { .. } | StopReason::Journal { .. } => (
-                FailureKind::Interrupted,
-                text!("{member} has not started yet"),
-            ),
-        };
-        let log = Box::pin(self.crash_log(plan, member))
-            .await
-            .unwrap_or_default();
-        let lines: Vec<&str> = log.unmarked().lines().collect();
-        for line in &lines[lines.len().saturating_sub(LOG_LINES)..] {
-            self.context
-                .ui
-                .status(&format!("  log: {}", Quote::brief(line)));
-        }
-
-        let set = &plan.workload;
-        let status = kubectl("stateful status {} -n {}", &[&set.name, &set.namespace]);
-        let again = kubectl("stateful debug {} -n {}", &[member, &set.namespace]);
-        let mut failure = Failure::new(kind, text!("{} is done, but {}", plan.goal, why))
-            .hint(text!("{} shows the cause", status))
-            .hint(text!("{} opens another shell", again));
-        failure.hints.extend_from_slice(&plan.cleanup_notes);
-        failure
-    }
-
-    async fn crash_log(&self, plan: &Plan, member: &PodName) -> Option<Quote> {
-        let reads = RequiredReads {
-            pods: true,
-            ..RequiredReads::default()
-        };
-        let live = LiveCluster::new(self.cluster, plan, self.context.now);
-        let snapshot = Box::pin(live.observe(reads)).await.ok()?;
-        let pod = snapshot.pods.iter().find(|pod| pod.name() == *member)?;
-        let (container, _) = debug::failed_container(pod)?;
-        let is_restarted = pod.runs(&container.name);
-        let log = self
-            .cluster
-            .log_tail(pod, &container.name, is_restarted)
-            .await
-            .ok()?;
-        Some(Quote::new(&log))
     }
 }
 

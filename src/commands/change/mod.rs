@@ -2,6 +2,7 @@
 //! plan again, run it, report the result.
 
 mod debug;
+mod failed_start;
 mod outline;
 mod pause;
 mod preflight;
@@ -179,10 +180,23 @@ impl Change<'_> {
     where
         F: AsyncFn() -> Result<Plan, Failure>,
     {
-        let mut journals = self
+        let journals = self
             .context
             .journals(self.cluster, workload, &self.args.journal_args)
             .await;
+        self.plan_and_run_in(journals, overrides, build_plan).await
+    }
+
+    /// Like [`Self::plan_and_run`], with journals that are open already.
+    pub(super) async fn plan_and_run_in<F>(
+        &self,
+        mut journals: Journals<'_>,
+        overrides: &Overrides,
+        build_plan: F,
+    ) -> Result<(), Failure>
+    where
+        F: AsyncFn() -> Result<Plan, Failure>,
+    {
         let Some(approved) = Box::pin(self.approve(&mut journals, overrides, build_plan)).await?
         else {
             return Ok(());
@@ -449,22 +463,27 @@ impl Change<'_> {
                 failure.hint(hint)
             }
         };
-        match outcome {
-            Ok(()) => Box::pin(self.report_done(&run)).await,
+        let ended = match outcome {
+            Ok(()) => return Box::pin(self.report_done(&run)).await,
             Err(stop) if !run.plan.is_recreation() && is_deleted().await => {
-                Err(report::orphaned_run_failure(&stop, &run))
+                return Err(report::orphaned_run_failure(&stop, &run));
             }
             Err(stop) if approved.covers_undo() && should_roll_back(&run, &stop) => {
-                Box::pin(self.roll_back(&stop, &run, journals, current))
+                return Box::pin(self.roll_back(&stop, &run, journals, current))
                     .await
-                    .map_err(continues)
+                    .map_err(continues);
             }
             Err(StopReason::Failed { why, .. }) if run.has_nothing_to_revert() => self
                 .close_failed_restart(&run, &why, journals)
                 .await
                 .map_err(continues),
             Err(stop) if should_conclude(&run, &stop) => self.conclude(&stop, &run, journals).await,
-            Err(stop) => Err(self.stop_failure(&stop, &run, journals)),
+            Err(stop @ StopReason::Failed { .. }) => Err(self.stop_failure(&stop, &run, journals)),
+            Err(stop) => return Err(self.stop_failure(&stop, &run, journals)),
+        };
+        match ended {
+            Ok(()) => Ok(()),
+            Err(failure) => Err(Box::pin(self.explain_failed_start(failure, &run, journals)).await),
         }
     }
 
@@ -516,8 +535,8 @@ impl Change<'_> {
             .runs()
             .await
             .map_err(|error| journal_failure(&error))?;
-        let Some(open) = found
-            .unfinished()
+        let Some(open) = journals
+            .blocking(&found)
             .filter(|stored| except.is_none_or(|id| id.0 != stored.id))
         else {
             return Ok(found);
@@ -533,7 +552,7 @@ impl Change<'_> {
             .await?;
         if self.needs_confirmation()
             && !journals.take_over
-            && let Some(open) = found.unfinished()
+            && let Some(open) = journals.blocking(&found)
             && let Some(conflict) = journals.lock_conflict(open).await
         {
             return Err(journal_failure(&conflict));

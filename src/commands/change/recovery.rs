@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 
+use super::failed_start::status_hint;
 use super::{Change, ChangeArgs, accept, deletion_confirmations, run_id};
 use crate::commands::journal_args::{
     journal_failure, resume_hint, undo_hint, with_last_resort, with_recovery_hints,
@@ -288,16 +289,14 @@ impl Change<'_> {
             return Ok(plan);
         }
         let now = (self.context.now)();
-        let undo = planner::undo(run, run_id(now), now);
-        if let Goal::Adopt { pod } = &run.plan.goal
-            && !run.is_unfinished()
-        {
+        if let Some(member) = planner::stopped_by_undo(run) {
             return self
                 .with_situation(&run.plan, |situation| {
-                    planner::adopt::with_rebuilt_replicas(undo, situation, pod)
+                    planner::undo_with_downtime(situation, run, member, run_id(now), now)
                 })
                 .await;
         }
+        let undo = planner::undo(run, run_id(now), now);
         let Some(candidate) = planner::promoting_pod(run) else {
             return Ok(undo);
         };
@@ -830,7 +829,7 @@ fn has_stopped_at_last_check(run: &Run, stop: &StopReason) -> bool {
 }
 
 impl Change<'_> {
-    /// Ends a promotion whose last steps have not brought a member back.
+    /// Ends a run whose last steps have not brought a member back.
     pub(super) async fn conclude(
         &self,
         stop: &StopReason,
@@ -838,8 +837,16 @@ impl Change<'_> {
         journals: &Journals<'_>,
     ) -> Result<(), Failure> {
         close(run, JournalEvent::Finished, journals).await?;
-        if let Some(target) = run.plan.debug_target() {
-            return Err(Box::pin(self.start_failure(stop, run, &target.member)).await);
+        if let Some(member) = run.member_not_started() {
+            let (kind, why) = match stop {
+                StopReason::Failed { why, .. } => (FailureKind::Stopped, why.clone()),
+                StopReason::Interrupted { .. } | StopReason::Journal { .. } => (
+                    FailureKind::Interrupted,
+                    text!("{member} has not started yet"),
+                ),
+            };
+            let message = text!("{} is done, but {}", run.plan.goal, why);
+            return Err(Failure::new(kind, message).hint(status_hint(&run.plan)));
         }
         let (kind, message) = super::report::describe_stop(stop, run);
         let set = &run.plan.workload;
@@ -858,8 +865,8 @@ impl Change<'_> {
             }
         });
         let status = kubectl("stateful status {} -n {}", &[&set.name, &set.namespace]);
-        let last_checks = run.plan.steps().next_back().map(|step| &step.ensures);
-        if last_checks.is_some_and(|checks| RequiredReads::of(checks).configuration) {
+        let awaited = run.plan.step(run.steps_done()).map(|step| &step.ensures);
+        if awaited.is_some_and(|checks| RequiredReads::of(checks).configuration) {
             let text = text!(
                 "{} is done, but the configuration is not confirmed: {}",
                 run.plan.goal,
@@ -909,12 +916,7 @@ impl Change<'_> {
             "member was restarted"
         };
         let message = text!("{} failed, and no further {effect}: {}", run.plan.goal, why);
-        let status = kubectl(
-            "stateful status {} -n {}",
-            &[&run.plan.workload.name, &run.plan.workload.namespace],
-        );
-        Err(Failure::new(FailureKind::Stopped, message)
-            .hint(text!("first see what to repair with {}", status)))
+        Err(Failure::new(FailureKind::Stopped, message).hint(status_hint(&run.plan)))
     }
 
     /// Ends an interrupted restart, or explains why a finished one cannot be undone.

@@ -23,7 +23,7 @@ mod tests;
 use crate::engine::condition::{WithId, judge};
 use crate::engine::fingerprint::Fingerprint;
 use crate::engine::{
-    AdditionMethod, Engine, FixedSettings, Joining, RemovalMethod, Restart, Resync,
+    AdditionMethod, Engine, FixedSettings, Joining, Maintenance, RemovalMethod, Restart, Resync,
 };
 
 /// How a workload is recognised as Cassandra. Port 9042 alone could also be YugabyteDB or Scylla.
@@ -82,7 +82,7 @@ pub(super) const ENGINE: Engine = Engine {
     operations: nodetool::OPERATIONS,
     fixed_settings: FixedSettings::JVM,
     restart: Restart {
-        drain: |_, server| Some(nodetool::drain(server)),
+        maintenance: |answers, request| Maintenance::draining(nodetool::drain(answers, request)),
         ..Restart::PLAIN
     },
     addition: AdditionMethod {

@@ -2,9 +2,9 @@
 
 use crate::engine::operation::operations;
 use crate::engine::script::{change_argv, probe_argv};
-use crate::engine::{MemberServer, answer};
+use crate::engine::{ProbeAnswers, StopRequest, answer};
 use crate::model::{ContainerName, Pod, Probe, ProbeOutput};
-use crate::plan::{Step, Undo};
+use crate::plan::{AppliedWhen, Check, Effect, PodIs, Step, Undo};
 
 /// Finds nodetool, port and credentials inside the container, and runs one command.
 const SCRIPT: &str = concat!(
@@ -84,15 +84,19 @@ operations! {
 
 /// Plans `nodetool drain`: the other nodes stop sending requests, and the next start has no commit
 /// log to replay.
-pub(super) fn drain(server: &MemberServer) -> Step {
-    let undo = Undo::Impossible {
-        why: "a drained node serves again only after its restart".into(),
+pub(super) fn drain(answers: &ProbeAnswers<'_>, request: &StopRequest<'_>) -> Option<Step> {
+    let server = request.server(answers)?;
+    // A drained node serves again only after its restart.
+    let restart = Effect::DeletePod {
+        pod: server.pod.clone(),
+        grace_seconds: request.member.workload.grace_seconds().max(1),
     };
-    server.drain(
+    let is_moot = Check::Pod(server.pod.clone(), PodIs::NotReplaceable);
+    Some(server.drain(
         format!("drain {} (nodetool drain)", server.pod.name),
         DRAIN.with(&[]),
-        undo,
-    )
+        Undo::by(restart, AppliedWhen::Observed(is_moot), Vec::new()),
+    ))
 }
 
 /// Creates the probes.

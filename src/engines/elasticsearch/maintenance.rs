@@ -15,9 +15,9 @@ use super::removal::{DRAIN_TIMEOUT, ENABLE, check_allocation_enabled, judge_repo
 use super::topology::{ClusterView, ProbedPods, read_pods};
 use crate::engine::condition::Condition;
 use crate::engine::removal::holds_if;
-use crate::engine::{Maintenance, ProbeAnswers, RemovalRequest};
+use crate::engine::{Maintenance, ProbeAnswers, StopRequest};
 use crate::model::{Known, Objection, Rule, Verdict};
-use crate::plan::{AppliedWhen, Step, Undo, When};
+use crate::plan::{AppliedWhen, Returns, Step, Undo, When};
 
 /// Value of [`ENABLE`] while a node is down.
 const ALLOCATION_DURING_RESTART: &str = "primaries";
@@ -25,8 +25,13 @@ const ALLOCATION_DURING_RESTART: &str = "primaries";
 /// Returns the steps and checks around the time for which a node is down.
 pub(super) fn prepare_maintenance(
     answers: &ProbeAnswers<'_>,
-    request: &RemovalRequest<'_>,
+    stop: &StopRequest<'_>,
 ) -> Maintenance {
+    // The cluster must replace the shards of a node that does not return with them at once.
+    if stop.returns != Returns::Unchanged {
+        return Maintenance::default();
+    }
+    let request = &stop.member;
     let probed_pods = read_pods(answers.pods, answers.outputs);
     let view = ClusterView::of(&probed_pods);
     let own = probed_pods.named(request.name.as_str());
@@ -71,10 +76,11 @@ pub(super) fn prepare_maintenance(
         is_enabled.clone(),
         MaintenanceCheck::Green.of(pod, "cluster health is green"),
     ];
+    // The node may never return, so an undo does not wait for its shards.
     let undo = Undo::by(
         enable.clone(),
         AppliedWhen::Observed(is_enabled.clone()),
-        restored.clone(),
+        vec![is_enabled.clone()],
     );
     let restrict = Step::observed(
         disable,
@@ -88,7 +94,6 @@ pub(super) fn prepare_maintenance(
     let restore = Step::observed(enable, is_enabled, undo, DRAIN_TIMEOUT);
     Maintenance {
         objections,
-        early: Vec::new(),
         before: vec![restrict],
         rejoined_when: vec![
             MaintenanceCheck::Rejoined.of(pod, format!("{pod} has rejoined the cluster")),
@@ -98,6 +103,7 @@ pub(super) fn prepare_maintenance(
             ensures: restored,
             ..restore
         }],
+        ..Maintenance::default()
     }
 }
 

@@ -71,7 +71,6 @@ pub(super) const MYSQL: Engine = Engine {
     precondition_probe: Some(preconditions::login_probe),
     restart: Restart {
         maintenance: restart::maintenance,
-        reconnect: restart::reconnect,
         member_notes: restart::notes,
         note: Some("a restart reverts SET GLOBAL of read_only and of replication variables"),
         ..Restart::PLAIN

@@ -1,8 +1,8 @@
-//! A restart or a migration in which a member keeps its role.
+//! The steps around the downtime of a member.
 
 use super::server::Server;
 use super::{operations, preconditions};
-use crate::engine::{Maintenance, MemberServer, ProbeAnswers, RemovalRequest};
+use crate::engine::{Maintenance, MemberServer, ProbeAnswers, RemovalRequest, StopRequest};
 use crate::model::{PodName, Rule};
 use crate::phrase::{Text, text};
 use crate::plan::{Step, Timeout, Undo};
@@ -10,8 +10,12 @@ use crate::plan::{Step, Timeout, Undo};
 /// Longer than the limit in `reconnect.sh`.
 const RECONNECT_TIMEOUT: Timeout = Timeout::seconds(120);
 
-pub(super) fn maintenance(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Maintenance {
+pub(super) fn maintenance(answers: &ProbeAnswers<'_>, stop: &StopRequest<'_>) -> Maintenance {
+    let request = &stop.member;
     let mut planned = Maintenance::default();
+    if stop.returns.has_own_data() {
+        planned.reconnect = reconnect(answers, request);
+    }
     let probed_pods = answers.parse(Server::read);
     let Some(probed) = probed_pods.named(request.name.as_str()) else {
         return planned;
@@ -25,7 +29,9 @@ pub(super) fn maintenance(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'
         planned.objections =
             preconditions::objections(answers, &probed_pods, probed.name(), Rule::Login);
     }
-    if let Some(member) = request.own_server(probed.pod) {
+    if let Some(member) = request.own_server(probed.pod)
+        && !stop.is_failover
+    {
         planned.before.extend(preconditions::flush(&member, server));
     }
     planned
@@ -49,7 +55,7 @@ pub(super) fn notes(answers: &ProbeAnswers<'_>, pod: &PodName) -> Vec<Text> {
 }
 
 /// Makes the replicas of a restarted member connect before their next retry.
-pub(super) fn reconnect(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Vec<Step> {
+fn reconnect(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Vec<Step> {
     let probed_pods = answers.parse(Server::read);
     let replicas = preconditions::replicas_of(&probed_pods, request.name.as_str());
     let mut steps = Vec::new();

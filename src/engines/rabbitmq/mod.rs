@@ -18,7 +18,8 @@ mod topology;
 use crate::engine::condition::{WithId, judge};
 use crate::engine::fingerprint::Fingerprint;
 use crate::engine::{
-    AdditionMethod, Engine, FixedSettings, LeaderTransfer, RemovalMethod, Restart, Resync,
+    AdditionMethod, Engine, FixedSettings, LeaderTransfer, Maintenance, RemovalMethod, Restart,
+    Resync,
 };
 
 /// How a workload is recognised as RabbitMQ.
@@ -64,7 +65,7 @@ pub(super) const ENGINE: Engine = Engine {
         "the cluster does not accept a node with an empty volume: it still lists the old node",
     ),
     restart: Restart {
-        drain: removal::drain,
+        maintenance: |answers, request| Maintenance::draining(removal::drain(answers, request)),
         ..Restart::PLAIN
     },
     is_verified: true,

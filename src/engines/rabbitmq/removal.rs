@@ -16,10 +16,10 @@ use crate::engine::removal::{
 };
 use crate::engine::script::change_argv;
 use crate::engine::shortage::{SAFE_SIZE, quorum_at_risk};
-use crate::engine::{MemberServer, ProbeAnswers, Removal, RemovalRequest};
+use crate::engine::{ProbeAnswers, Removal, RemovalRequest, StopRequest};
 use crate::model::{Objection, Part, Rule, Verdict};
 use crate::phrase::{few, text};
-use crate::plan::{AppliedWhen, Check, Effect, Step, Timeout, Undo, When};
+use crate::plan::{AppliedWhen, Check, Effect, PodIs, Step, Timeout, Undo, When};
 
 /// Large queues take long to replicate.
 const REPLICATION_TIMEOUT: Timeout = Timeout::seconds(60 * 60);
@@ -41,7 +41,8 @@ operations! {
 
 /// Plans maintenance mode before a restart: clients reconnect to other nodes, and the leaders of
 /// queues move there.
-pub(super) fn drain(answers: &ProbeAnswers<'_>, server: &MemberServer) -> Option<Step> {
+pub(super) fn drain(answers: &ProbeAnswers<'_>, request: &StopRequest<'_>) -> Option<Step> {
+    let server = request.server(answers)?;
     let name = server.name();
     let node = answers.topology.member(&name)?.name.as_deref()?;
     let revive = server.command(
@@ -49,10 +50,11 @@ pub(super) fn drain(answers: &ProbeAnswers<'_>, server: &MemberServer) -> Option
         NODE.with(&[node, "revive"]),
     );
     let description = format!("put {name} into maintenance mode (rabbitmq-upgrade drain)");
+    let has_ended = Check::Pod(server.pod.clone(), PodIs::Terminating);
     Some(server.drain(
         description,
         NODE.with(&[node, "drain"]),
-        Undo::by(revive, AppliedWhen::Idempotent, Vec::new()),
+        Undo::by(revive, AppliedWhen::Observed(has_ended), Vec::new()),
     ))
 }
 

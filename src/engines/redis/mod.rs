@@ -75,8 +75,7 @@ pub(super) const ENGINE: Engine = Engine {
     resync: Resync::Verified(resync::rebuild),
     configurator: Some(configuration::CONFIGURATOR),
     restart: Restart {
-        maintenance: persistence::before_stop,
-        reconnect: persistence::after_start,
+        maintenance: persistence::maintenance,
         risk: resync::restart_risk,
         member_notes: consumers::restart_notes,
         shutdown: Some(include_str!("pass-stop-signal.sh")),

@@ -7,12 +7,13 @@
 //! loaded, and deletes the spare file.
 //! <https://redis.io/docs/latest/operate/oss_and_stack/management/persistence/>
 
+use super::former_pods::{Former, forget};
 use super::server::{NextStart, Server};
 use super::topology::{ProbedPod, ProbedPods, read_pods};
 use super::{modules, operations};
-use crate::engine::{Maintenance, MemberServer, ProbeAnswers, RemovalRequest};
+use crate::engine::{Maintenance, MemberServer, ProbeAnswers, StopRequest};
 use crate::model::{Known, Pod, Workload};
-use crate::plan::{AppliedWhen, Effect, Step, Timeout, Undo};
+use crate::plan::{AppliedWhen, Effect, Returns, Step, Timeout, Undo};
 
 /// Timeout for writing all data to a file.
 const SAVE_TIMEOUT: Timeout = Timeout::seconds(600);
@@ -158,88 +159,86 @@ pub(super) enum Need {
     Optional,
 }
 
-/// The steps around the restart of a master. A replica resyncs instead.
-#[derive(Default)]
-struct MasterRestart {
-    maintenance: Maintenance,
-    check: Option<Step>,
-}
-
-impl MasterRestart {
-    fn of(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Option<Self> {
-        let probed_pods = read_pods(answers.pods, answers.outputs);
-        let probed = probed_pods.named(request.name.as_str())?;
-        let server = probed.server()?;
-        let member = request.own_server(probed.pod)?;
-        if !probed.is_master() || !survives_restart(probed) {
-            return None;
-        }
-
-        let change = mode_change(request.workload, probed, &probed_pods);
-        let need = change.need();
-        // The plan announces the loss of data outside of PVCs.
-        let has_pvc = !probed.pod.claims.is_empty();
-        let mut maintenance = Maintenance::default();
-        let is_current = if !can_save(probed, server) {
-            false
-        } else if !server.has_aof {
-            if has_pvc || change == ModeChange::Likely {
-                maintenance.early.push(write_spare_aof(&member, need));
-            }
-            // The shutdown saves again, but it is killed at the end of the grace period.
-            maintenance
-                .before
-                .push(write_snapshot(&member, Need::Required));
-            server.has_config
-        } else if change == ModeChange::NoSign {
-            server.has_save_points
-        } else {
-            maintenance.before.push(write_snapshot(&member, need));
-            if server.has_config {
-                maintenance.before.push(save_at_shutdown(&member));
-            }
-            server.has_config || server.has_save_points
-        };
-        let spare = if is_current {
-            Spare::Current
-        } else {
-            Spare::Older
-        };
-        let check = if has_pvc {
-            check_keys(&member, server, spare)
-        } else {
-            None
-        };
-        if check.is_some() {
-            maintenance.before.push(count_keys(&member));
-        }
-        Some(Self { maintenance, check })
-    }
-}
-
-/// Makes a master write each file that its next start may load, and lets any member start again.
-pub(super) fn before_stop(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Maintenance {
-    let mut maintenance = MasterRestart::of(answers, request)
-        .unwrap_or_default()
-        .maintenance;
-
+/// Keeps the data of a master, lets any member start again, and makes the sentinels forget its pod.
+pub(super) fn maintenance(answers: &ProbeAnswers<'_>, stop: &StopRequest<'_>) -> Maintenance {
+    let name = stop.member.name.as_str();
     let probed_pods = read_pods(answers.pods, answers.outputs);
-    if let Some(probed) = probed_pods.named(request.name.as_str())
-        && let Some(server) = probed.server()
-        && let Some(member) = request.own_server(probed.pod)
+    let mut maintenance = keep_data(&probed_pods, stop).unwrap_or_default();
+
+    if let Ok(server) = probed_pods.answer_of(name)
+        && let Some(member) = stop.server(answers)
     {
         maintenance
             .before
             .extend(modules::before_stop(&member, server));
     }
+
+    let former = if stop.returns.has_own_data() {
+        Former::Restarted
+    } else {
+        Former::Rebuilt(name)
+    };
+    maintenance.clean_up = forget(&probed_pods, former);
     maintenance
 }
 
-pub(super) fn after_start(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Vec<Step> {
-    Vec::from_iter(MasterRestart::of(answers, request).and_then(|restart| restart.check))
+/// Makes a master write each file that its next start may load. A replica resyncs instead, and in
+/// an exchange the candidate writes the files.
+fn keep_data(probed_pods: &ProbedPods<'_>, stop: &StopRequest<'_>) -> Option<Maintenance> {
+    let probed = probed_pods.named(stop.member.name.as_str())?;
+    let server = probed.server()?;
+    let member = stop.member.own_server(probed.pod)?;
+    if !probed.is_master() || !survives_restart(probed) || stop.returns == Returns::Exchanged {
+        return None;
+    }
+
+    let change = mode_change(stop.member.workload, probed, probed_pods);
+    let need = change.need();
+    // The plan announces the loss of data outside of PVCs.
+    let has_pvc = !probed.pod.claims.is_empty();
+    let mut maintenance = Maintenance::default();
+    let is_current = if !can_save(probed, server) {
+        false
+    } else if !server.has_aof {
+        let spare = write_spare_aof(&member, need);
+        if matches!(stop.returns, Returns::Replaced | Returns::Rebuilt) {
+            // No step could delete the file from a volume that the member no longer has.
+            if change == ModeChange::Likely {
+                maintenance.early.push(without_undo(spare.effect));
+            }
+        } else if has_pvc || change == ModeChange::Likely {
+            maintenance.early.push(spare);
+        }
+        // The shutdown saves again, but it is killed at the end of the grace period.
+        maintenance
+            .before
+            .push(write_snapshot(&member, Need::Required));
+        server.has_config
+    } else if change == ModeChange::NoSign {
+        server.has_save_points
+    } else {
+        maintenance.before.push(write_snapshot(&member, need));
+        if server.has_config {
+            maintenance.before.push(save_at_shutdown(&member));
+        }
+        server.has_config || server.has_save_points
+    };
+
+    let spare = if is_current {
+        Spare::Current
+    } else {
+        Spare::Older
+    };
+    if has_pvc
+        && stop.returns.has_own_data()
+        && let Some(check) = check_keys(&member, server, spare)
+    {
+        maintenance.before.push(count_keys(&member));
+        maintenance.verify.push(check);
+    }
+    Some(maintenance)
 }
 
-/// A restart that does not wait for its member leaves out the steps that need an undo.
 fn without_undo(effect: Effect) -> Step {
     let undo = Undo::not_needed("a further copy on disk does no harm");
     Step::idempotent(effect, undo, SAVE_TIMEOUT)

@@ -1,6 +1,5 @@
 //! Whether a member can start with an empty or outdated volume without a loss of data.
 
-use super::former_pods::{Former, forget};
 use super::operations;
 use super::persistence::{new_mode_risk, new_path_risk, survives_restart};
 use super::promotion::{HELPER_POD_TIMEOUT, demote, is_on_pvc};
@@ -17,17 +16,10 @@ pub(super) fn rebuild(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) 
     match resynced_when(answers, request.name) {
         Err(objection) => Rebuild::refused(objection),
         // The sentinels attach it, and clients ask them for the master.
-        Ok(check) if answers.topology.has_failover_manager() => {
-            let after = forget(
-                &read_pods(answers.pods, answers.outputs),
-                Former::Rebuilt(request.name.as_str()),
-            );
-            Rebuild {
-                resynced_when: Some(check),
-                after,
-                ..Rebuild::default()
-            }
-        }
+        Ok(check) if answers.topology.has_failover_manager() => Rebuild {
+            resynced_when: Some(check),
+            ..Rebuild::default()
+        },
         Ok(check) => {
             let unknown = || {
                 Rebuild::by_template(

@@ -2,6 +2,7 @@
 
 #[cfg(target_os = "linux")]
 mod credentials;
+mod downtimes;
 mod hostile;
 mod operations;
 #[cfg(target_os = "linux")]
@@ -17,12 +18,12 @@ use std::path::Path;
 use super::*;
 use crate::engine::{
     FailoverDetails, HelperTask, Maintenance, ProbeAnswers, Promotion, Rejoin, Removal,
-    RemovalRequest, blockers,
+    RemovalRequest, StopRequest, blockers,
 };
 use crate::model::{
     Answer, Code, ContainerSpec, Known, Objection, Obstacle, Probe, Role, Rule, Severity, Verdict,
 };
-use crate::plan::{AppliedWhen, Check, EngineCheck};
+use crate::plan::{AppliedWhen, Check, EngineCheck, Returns};
 
 /// Reads a file with recorded output.
 pub(crate) fn recorded(path: &str) -> String {
@@ -223,7 +224,14 @@ pub(crate) fn plan_maintenance(
         pods,
         outputs,
         (removed, remaining),
-        |answers, request| (engine.restart.maintenance)(answers, request),
+        |answers, request| {
+            let stop = StopRequest {
+                member: request.clone(),
+                returns: Returns::Unchanged,
+                is_failover: false,
+            };
+            (engine.restart.maintenance)(answers, &stop)
+        },
     )
 }
 

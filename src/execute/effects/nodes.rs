@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::{elements, ownership};
 use crate::cluster::{Cluster, ClusterError, NodeChange, RequestMode, Stored};
 use crate::model::{OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT, OUT_OF_SERVICE_VALUE, PodName};
-use crate::plan::{Goal, NodeUse, ObjectRef, Plan, Touch};
+use crate::plan::{NodeUse, ObjectRef, Plan, Touch};
 
 /// Lists the uses of nodes at which a foreign run would stop, by the proofs that its writes
 /// require.
@@ -124,7 +124,7 @@ pub(in crate::execute) async fn cordon(
             let owned = ownership.node(&found, NodeChange::Cordon).await?;
             let patch = json!({"spec": {"unschedulable": true}});
             // The cordon of a drain belongs to none of its databases.
-            if matches!(plan.goal, Goal::Migrate { .. }) {
+            if plan.stopped.is_some() {
                 owned.patch_as_database(patch).await
             } else {
                 owned.patch(patch).await

@@ -100,7 +100,7 @@ impl Problem {
     /// A failed read of the preflight. Unlike a failed dry run, it does not show that a step would
     /// fail, so it must not prolong an outage.
     fn unread(plan: &Plan, subject: &str, error: &ClusterError) -> Self {
-        if plan.goal.ends_outage() {
+        if plan.ends_outage() {
             return Self::Skipped(format!("{subject} ({error})"));
         }
         Self::unanswered(subject, error)

@@ -6,7 +6,7 @@ use k8s_openapi::api::core::v1::Pod;
 use serde_json::{Value, json};
 
 use super::objects::{Objects, check_finalizers, foreign_finalizers};
-use super::remaining::{Upcoming, Weight, stops_replica};
+use super::remaining::{Upcoming, Weight};
 use crate::cluster::{Pvc, Stored};
 use crate::engines;
 use crate::execute::effects::migrate::{Side, toleration};
@@ -17,7 +17,7 @@ use crate::model::{
 use crate::phrase::quantity;
 use crate::plan::{
     Adoption, AdoptionStage, BoundVolume, DebugStage, DebugTarget, EarlyRoute, Effect,
-    EndpointTarget, Goal, HelperPod, NewVolume, ObjectRef, Plan, RESTORED_PREFIX, Rebinding,
+    EndpointTarget, HelperPod, NewVolume, NextNode, ObjectRef, Plan, RESTORED_PREFIX, Rebinding,
     RecreateStage, Recreation, RelocatedClaim, Relocation, ResizeEffect, RouteStage, Stage,
     WorkloadRef, restored_claim,
 };
@@ -364,8 +364,15 @@ impl<'a> Needs<'a> {
             Effect::Rebind(rebinding) => self.rebind(rebinding),
             Effect::DeletePod { pod, .. } => {
                 self.delete(Kind::Pod, &pod.name);
-                // A restart deletes only pods that are not ready, so it cannot make them worse.
-                if matches!(self.source.plan.goal, Goal::Restart { .. }) {
+                // A new pod cannot make a member worse that does not work.
+                if self
+                    .source
+                    .plan
+                    .stopped
+                    .as_ref()
+                    .is_some_and(|stopped| !stopped.is_working)
+                    && !is_kept_down(self.source.plan, &pod.name)
+                {
                     self.weight = Weight::Advisory;
                 }
                 self.restart(&pod.name);
@@ -542,8 +549,8 @@ impl<'a> Needs<'a> {
         let has_probe = engines::by_name(&plan.engine)
             .is_some_and(|engine| engine.precondition_probe.is_some());
         // Without a primary, the probe has no server to log in to.
-        let are_logins_tested = has_probe && !plan.goal.ends_outage();
-        if plan.goal.new_primary().is_some() && !are_logins_tested {
+        let are_logins_tested = has_probe && !plan.ends_outage();
+        if plan.new_primary().is_some() && !are_logins_tested {
             self.add(Need::Untestable("new logins of members to each other"));
         }
     }
@@ -623,7 +630,7 @@ impl<'a> Needs<'a> {
     fn removable_pod(&mut self, member: &str) {
         let plan = self.source.plan;
         // A failover or a repair relies on the fences of earlier runs.
-        if is_kept_down(plan, member) || plan.goal.ends_outage() {
+        if is_kept_down(plan, member) || plan.ends_outage() {
             return;
         }
         if let Some(objection) = self.objects.check_not_held(member) {
@@ -712,7 +719,7 @@ impl<'a> Needs<'a> {
             }
 
             // In a failover, the fence of the failed primary has asked for this keeper already.
-            if rebinding.fenced && !self.source.plan.goal.ends_outage() {
+            if rebinding.fenced && !self.source.plan.ends_outage() {
                 self.keeper(name, &rebound.to, Weight::Advisory);
             }
         }
@@ -852,14 +859,13 @@ impl<'a> Needs<'a> {
         if is_kept_down(plan, member) || stays_down(plan, member) {
             return;
         }
-        if matches!(plan.goal, Goal::Evict { moves: false, .. }) {
-            // Its pod waits until the node is uncordoned.
-            self.next_pod(member);
-            self.config_maps(member);
-        } else if matches!(plan.goal, Goal::Evict { .. } | Goal::Migrate { .. }) {
-            self.start(member, Place::Elsewhere);
-        } else {
-            self.start(member, Place::OwnVolumes);
+        match plan.stopped.as_ref().map(|stopped| stopped.next_node) {
+            Some(NextNode::Cordoned) => {
+                self.next_pod(member);
+                self.config_maps(member);
+            }
+            Some(NextNode::Other) => self.start(member, Place::Elsewhere),
+            Some(NextNode::Any) | None => self.start(member, Place::OwnVolumes),
         }
     }
 
@@ -891,9 +897,8 @@ impl<'a> Needs<'a> {
     fn start(&mut self, member: &str, place: Place<'a>) {
         // After a failover, clients need only the new primary.
         let plan = self.source.plan;
-        if plan.goal.ends_outage()
+        if plan.ends_outage()
             && plan
-                .goal
                 .new_primary()
                 .is_some_and(|primary| primary.as_str() != member)
         {
@@ -922,8 +927,11 @@ impl<'a> Needs<'a> {
     /// replica that only restarts.
     fn weight_of_delay(&self, member: &str) -> Weight {
         let plan = self.source.plan;
-        if stops_replica(plan) && !is_kept_down(plan, member) && self.objects.has_several_members()
-        {
+        let is_replica = plan
+            .stopped
+            .as_ref()
+            .is_some_and(|stopped| !stopped.is_primary);
+        if is_replica && !is_kept_down(plan, member) && self.objects.has_several_members() {
             return Weight::Advisory;
         }
         self.weight

@@ -136,7 +136,7 @@ pub(super) async fn check(
             problems.push((warning.into(), Weight::Advisory));
         }
         // The member may well win the race, and writes are down anyway.
-        let weight = if plan.goal.ends_outage() {
+        let weight = if plan.ends_outage() {
             Weight::Advisory
         } else {
             weight

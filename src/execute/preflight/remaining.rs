@@ -1,9 +1,6 @@
 //! Which effects a preflight covers, when it runs, and which obstacles refuse a plan. No I/O.
 
-use crate::model::Rule;
-use crate::plan::{
-    Check, Effect, Goal, OnFailure, Plan, PlannedState, Progress, Run, RunStatus, SafeTo, Undo,
-};
+use crate::plan::{DowntimeStage, Effect, OnFailure, Plan, Progress, Run, RunStatus, Step, Undo};
 
 /// The consequence of an obstacle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -60,11 +57,11 @@ impl<'p> Remaining<'p> {
         let has_stopped =
             first_stop(plan).is_some_and(|index| run.progress(index) != Progress::Waiting);
         // A resize may have deleted the StatefulSet, and a voter may count without having a pod.
-        let is_half_done = matches!(
-            plan.goal,
-            Goal::Undo { .. } | Goal::Resize(_) | Goal::ScaleUp { .. } | Goal::ScaleDown { .. }
-        );
-        let weight = if has_stopped || is_half_done || plan.goal.ends_outage() {
+        let is_half_done = plan.is_undo()
+            || plan
+                .steps()
+                .any(|step| matches!(step.effect, Effect::Resize(_) | Effect::SetReplicas { .. }));
+        let weight = if has_stopped || is_half_done || plan.ends_outage() {
             Weight::Advisory
         } else {
             Weight::Required
@@ -79,9 +76,11 @@ impl<'p> Remaining<'p> {
 
     /// The undo of a run. It can be refused only if that run has left no member down.
     pub(crate) fn of_undo(undo: &'p Plan, run: &Run) -> Self {
+        let removes_member =
+            |step: &Step| matches!(step.effect, Effect::SetReplicas { from, to } if to < from);
         let may_have_left_down = run.status() != RunStatus::Finished
-            || run.plan.goal.ends_outage()
-            || matches!(run.plan.goal, Goal::ScaleDown { .. });
+            || run.plan.ends_outage()
+            || run.plan.steps().any(removes_member);
         let weight = if may_have_left_down {
             Weight::Advisory
         } else {
@@ -106,15 +105,15 @@ impl<'p> Remaining<'p> {
 
     /// Whether these steps are refused if the preflight itself fails.
     pub(crate) fn needs_answers(&self) -> bool {
-        self.can_be_refused() && !self.plan.goal.ends_outage()
+        self.can_be_refused() && !self.plan.ends_outage()
     }
 
     /// Whether this is a new run that starts a pause, which an undo may have to end.
     pub(super) fn needs_undo_journal(&self) -> bool {
         !self.has_journal
             && (self.plan.has_pause() || self.plan.debug_target().is_some())
-            && !self.plan.goal.ends_outage()
-            && !matches!(self.plan.goal, Goal::Undo { .. })
+            && !self.plan.ends_outage()
+            && !self.plan.is_undo()
     }
 
     /// The effects in their order, and then those of the way back.
@@ -125,7 +124,7 @@ impl<'p> Remaining<'p> {
         for (index, step) in plan.steps().enumerate().skip(self.first) {
             let is_essential = precedes_writes(plan, index, &step.effect)
                 || is_requested_rejoin(plan, &step.effect);
-            let weight = if plan.goal.ends_outage() && !is_essential {
+            let weight = if plan.ends_outage() && !is_essential {
                 Weight::Advisory
             } else {
                 self.weight
@@ -143,7 +142,7 @@ impl<'p> Remaining<'p> {
         }
 
         // An undo is never undone, and the way back from a failover leads to its outage.
-        if plan.goal.ends_outage() || matches!(plan.goal, Goal::Undo { .. }) {
+        if plan.ends_outage() || plan.is_undo() {
             return effects;
         }
         for (steps, phase) in plan.numbered_phases() {
@@ -163,27 +162,6 @@ impl<'p> Remaining<'p> {
     }
 }
 
-/// Whether a plan restarts or moves one member, and does not take it for the primary.
-pub(super) fn stops_replica(plan: &Plan) -> bool {
-    if matches!(plan.goal, Goal::Migrate { .. }) {
-        return plan
-            .phases
-            .iter()
-            .all(|phase| phase.undo.restores.is_none())
-            && plan
-                .accepted
-                .iter()
-                .all(|accepted| accepted.rule != Rule::Primary);
-    }
-    plan.steps().flat_map(|step| &step.requires).any(|check| {
-        matches!(
-            check,
-            Check::Safe(SafeTo::Restart { state, .. } | SafeTo::Evict { state, .. })
-                if *state != PlannedState::Primary
-        )
-    })
-}
-
 /// Whether clients can write only after a step of a plan that ends an outage.
 fn precedes_writes(plan: &Plan, index: usize, effect: &Effect) -> bool {
     let rejoining = plan.span(|phase| phase.on_failure == OnFailure::Conclude);
@@ -196,7 +174,7 @@ fn precedes_writes(plan: &Plan, index: usize, effect: &Effect) -> bool {
     if let Some(downtime) = plan.downtime() {
         return index <= *downtime.end();
     }
-    if matches!(plan.goal, Goal::Promote { .. })
+    if plan.new_primary().is_some()
         && let Some(promotion) = plan.point_of_no_return()
     {
         return index <= promotion;
@@ -208,37 +186,25 @@ fn precedes_writes(plan: &Plan, index: usize, effect: &Effect) -> bool {
 /// The rejoin is then the purpose of the run.
 fn is_requested_rejoin(plan: &Plan, effect: &Effect) -> bool {
     matches!(effect, Effect::RunHelperPod(_))
-        && matches!(
-            plan.goal,
-            Goal::Promote {
-                from: None,
-                failover: false,
-                ..
-            }
-        )
+        && plan.new_primary().is_some()
+        && !plan.has_pause()
         && !plan.steps().any(|step| step.effect.redirects_clients())
 }
 
 /// The first step that takes a member out of service, or pauses writes.
 fn first_stop(plan: &Plan) -> Option<usize> {
-    // The steps of the engine before the eviction may drain the member.
-    if matches!(
-        plan.goal,
-        Goal::Restart { .. } | Goal::Evict { .. } | Goal::Debug { .. }
-    ) {
-        return Some(0);
-    }
+    let drain = plan.first_step_of(DowntimeStage::Drain);
     let deletion = plan
         .steps()
         .position(|step| matches!(step.effect, Effect::Evict { .. } | Effect::DeletePod { .. }));
     let pause = plan.downtime().map(|steps| *steps.start());
-    deletion.into_iter().chain(pause).min()
+    [drain, deletion, pause].into_iter().flatten().min()
 }
 
 /// The step before which the executor repeats the preflight: the last one at which the run can end
 /// without harm. `None` if the plan stops nothing, or if an outage has begun before it.
 pub(in crate::execute) fn checkpoint(plan: &Plan) -> Option<usize> {
-    if plan.goal.ends_outage() || matches!(plan.goal, Goal::Undo { .. }) {
+    if plan.ends_outage() || plan.is_undo() {
         return None;
     }
 
@@ -262,12 +228,7 @@ pub(in crate::execute) fn checkpoint(plan: &Plan) -> Option<usize> {
 /// Whether the executor looks for other users of the PVCs before a step of a switchover by
 /// exchange. After its point of no return, such a pod costs a rebuild of the candidate.
 pub(in crate::execute) fn checks_volume_users(plan: &Plan, index: usize) -> bool {
-    let Goal::Exchange {
-        primary,
-        failover: false,
-        ..
-    } = &plan.goal
-    else {
+    let (Some(primary), false) = (plan.exchanged_primary(), plan.ends_outage()) else {
         return false;
     };
     if plan.point_of_no_return() == Some(index) {

@@ -19,7 +19,8 @@ use crate::model::{
 use crate::phrase::{few, text};
 use crate::plan::ObjectRef;
 pub use login::login_fix;
-pub use replicas::{awaits_rebuild, with_rebuilt_replicas};
+pub(super) use replicas::ReplicaUndo;
+pub use replicas::awaits_rebuild;
 pub use suggestion::{check_suggestion, restoring_member};
 
 /// A request for an adoption.

@@ -69,49 +69,57 @@ pub(super) fn fence_and_stop(situation: &Situation<'_>, replica: &PodName) -> Ve
     steps
 }
 
-/// Adapts the undo of an adoption to the replicas that have got the adopted data since. Each stops
-/// before the member, and returns to its own old volumes. Without those, it stays fenced.
-pub fn with_rebuilt_replicas(mut undo: Plan, situation: &Situation<'_>, member: &PodName) -> Plan {
-    let Some(phase) = undo.phases.first_mut() else {
-        return undo;
-    };
-
-    let mut stops: Vec<Step> = Vec::new();
-    for replica in to_rebuild(situation, member) {
-        if let Some((index, old)) = end_of_fence(&phase.steps, replica) {
-            if old == situation.bound_volumes(replica) {
-                continue;
-            }
-            if let Some(steps) = return_to(situation, replica, &old) {
-                stops.extend(steps);
-                phase.steps[index] = hold::release(replica);
-                continue;
-            }
-            phase.steps.remove(index);
-        }
-        stops.extend(fence_and_stop(situation, replica));
-        undo.left_down.push(left_down(replica));
-    }
-
-    // An undo is refused by the checks of its first step.
-    if let Some(first) = stops.first_mut()
-        && let Some(former) = phase.steps.first()
-    {
-        first.requires.clone_from(&former.requires);
-    }
-    phase.steps.splice(..0, stops);
-    undo
+/// What the undo of an adoption does with the replicas. One that has got the adopted data since
+/// stops before the member, and returns to its own old volumes. Without those, it stays fenced.
+#[derive(Default)]
+pub(in crate::planner) struct ReplicaUndo<'s> {
+    pub(in crate::planner) stopped: Vec<&'s PodName>,
+    /// The steps before the member stops.
+    pub(in crate::planner) stop: Vec<Step>,
+    /// The steps once it has its old volume.
+    pub(in crate::planner) release: Vec<Step>,
+    pub(in crate::planner) left_down: Vec<DownMember>,
 }
 
-/// The number of the step that ends the fence of a replica, and the volumes of that fence.
-fn end_of_fence(steps: &[Step], replica: &PodName) -> Option<(usize, Vec<BoundVolume>)> {
-    for (index, step) in steps.iter().enumerate() {
+impl<'s> ReplicaUndo<'s> {
+    pub(in crate::planner) fn of(
+        situation: &'s Situation<'_>,
+        adoption: &Plan,
+        member: &PodName,
+    ) -> Self {
+        let mut undo = Self::default();
+        for replica in to_rebuild(situation, member) {
+            let old = fenced_volumes(adoption, replica);
+            if old == Some(&situation.bound_volumes(replica)) {
+                continue;
+            }
+            undo.stopped.push(replica);
+            if let Some(steps) = old.and_then(|old| return_to(situation, replica, old)) {
+                undo.stop.extend(steps);
+                undo.release.push(hold::release(replica));
+            } else {
+                undo.stop.extend(fence_and_stop(situation, replica));
+                undo.left_down.push(left_down(replica));
+            }
+        }
+        undo
+    }
+
+    /// Whether these steps take the place of the plain undo of an effect.
+    pub(in crate::planner) fn replaces_undo_of(&self, effect: &Effect) -> bool {
+        matches!(effect, Effect::Fence { member, .. } if self.stopped.contains(&member))
+    }
+}
+
+/// The volumes that a replica had when an adoption fenced it.
+fn fenced_volumes<'p>(adoption: &'p Plan, replica: &PodName) -> Option<&'p [BoundVolume]> {
+    for step in adoption.steps() {
         if let Effect::Fence {
             member, volumes, ..
         } = &step.effect
             && member == replica
         {
-            return Some((index, volumes.clone()));
+            return Some(volumes);
         }
     }
     None

@@ -11,10 +11,12 @@ use crate::model::{ClaimName, Rule, Volume, VolumeSource, helper_pod_name, keepe
 use crate::phrase::{Quote, Text, bytes, duration, few, kubectl, text};
 use crate::plan::{
     Adoption, AdoptionStage, AppliedWhen, Check, Comparison, Effect, Goal, HelperPod,
-    HelperVolumes, MemberIs, ObjectRef, OnFailure, OnInterruption, Operation, Outage, Phase, Plan,
-    RESTORED_PREFIX, RolesHave, RunId, Sequence, Step, Summary, Timeout, Undo, VolumeIs,
+    HelperVolumes, MemberIs, ObjectRef, OnFailure, OnInterruption, Operation, Phase, Plan,
+    RESTORED_PREFIX, Returns, RolesHave, RunId, Sequence, Step, Summary, Timeout, Undo, VolumeIs,
     WholeVolume, restored_claim,
 };
+use crate::planner::downtime::{self, Downtime, Start, Work};
+use crate::planner::draft::Draft;
 use crate::planner::{Refusal, START_TIMEOUT, helper, hold};
 
 /// The timeout for the volume controller.
@@ -160,25 +162,24 @@ impl Planning<'_> {
         plan.notes = self.notes(&files, &content);
         plan.cleanup_notes.extend(self.way_back_note(&plan.id));
         let fenced = self.replicas_to_rebuild();
+        let stopped = downtime::stopped(self.situation, member, Returns::Replaced);
+        let mut working = fenced.clone();
+        working.retain(|replica| downtime::is_working(self.situation, replica));
+        let downtime = Downtime::together_with(self.situation, stopped, &working);
         if !fenced.is_empty() {
             plan.left_down = fenced.iter().copied().map(replicas::left_down).collect();
             plan.part_of = Some(Sequence::Adoption {
                 replicas: fenced.into_iter().cloned().collect(),
             });
         }
-        Ok(plan.with_phases(self.phases(&files)))
+        Ok(downtime.plan(Draft::new(plan), self.work(&files)))
     }
 
-    fn phases(&self, files: &Files<'_>) -> [Phase; 3] {
+    fn work(&self, files: &Files<'_>) -> Work {
         let member = &self.request.member;
         let stop = self.effect(AdoptionStage::Stop);
-        let stop_timeout = Timeout::seconds(self.situation.pod_stop_seconds());
-        let mut before = Vec::new();
-        let mut down = vec![Step::idempotent(
-            stop.clone(),
-            Undo::not_needed("the StatefulSet recreates the pod"),
-            stop_timeout,
-        )];
+        let mut while_serving = Vec::new();
+        let mut down = Vec::new();
         if let Source::Volume(volume) = self.source {
             let take = self.take(volume);
             let mut arrange = self.arrange(&self.keeper(volume), files);
@@ -186,17 +187,18 @@ impl Planning<'_> {
                 // The helper pod of the undo needs the keeper, for which a swap does not wait.
                 last.undo = undo_by(take.effect.clone());
             }
-            before.push(take);
-            before.extend(arrange);
+            while_serving.push(take);
+            while_serving.extend(arrange);
             down.push(self.swap(volume));
         } else {
             down.extend(self.arrange(&self.claim.name(), files));
         }
         down.push(Step {
-            undo: undo_by(stop),
+            undo: undo_by(stop.clone()),
             ..hold::start(member, Vec::new())
         });
 
+        let mut before = Vec::new();
         for replica in self.replicas_to_rebuild() {
             before.extend(replicas::fence_and_stop(self.situation, replica));
         }
@@ -216,45 +218,36 @@ impl Planning<'_> {
             ..hold::hold(member, ready_again)
         });
 
-        let mut down = Phase {
-            outage: Some(Outage::Down),
+        let paused = Phase {
             on_failure: OnFailure::RollBack,
-            ..Phase::of(down)
+            ..Phase::default().pausing_writes()
         };
+        let undo = Undo::not_needed("the StatefulSet recreates the pod");
+        let timeout = Timeout::seconds(self.situation.pod_stop_seconds());
+        let mut stop = paused.with([Step::idempotent(stop, undo, timeout)]);
         match self.current {
             Some(volume) => {
                 let usable = Check::Volume(ObjectRef::of(&volume.meta), VolumeIs::Reachable);
-                down.undo.requires_if_finished.push(usable);
+                stop.undo.requires_if_finished.push(usable);
             }
-            None => down.undo.notes.push(text!(
+            None => stop.undo.notes.push(text!(
                 "{member} had no volume: its PVC stays Lost, and `status` shows how to continue"
             )),
         }
-        down.undo.notes.push(self.undo_note());
+        stop.undo.notes.push(self.undo_note());
 
-        // A failure is not undone: the server may only need longer for its crash recovery.
-        let wait = Effect::Wait {
-            description: format!("wait for {member} to respond"),
-        };
-        let mut wait =
-            Step::idempotent(wait, Undo::not_needed("it changes nothing"), START_TIMEOUT);
-        let started = if self.situation.engine.is_generic() {
-            MemberIs::Ready
-        } else {
-            MemberIs::Responding
-        };
-        wait.ensures = vec![
-            Check::Member(member.clone(), MemberIs::NotFailing),
-            Check::Member(member.clone(), started),
-        ];
-        [
-            preparation(before),
-            down,
-            Phase {
-                outage: Some(Outage::Down),
-                ..Phase::of([wait])
-            },
-        ]
+        // A failure is not undone: the data may only need a repair, or a longer crash recovery.
+        let mut start = Start::until_responding(member, START_TIMEOUT);
+        start.rules = start.rules.pausing_writes();
+        Work {
+            rules: preparation(Vec::new()),
+            while_serving: vec![preparation(while_serving)],
+            before_stop: vec![preparation(before)],
+            stop: vec![stop],
+            while_down: vec![paused.with(down)],
+            start: Some(start),
+            ..Work::default()
+        }
     }
 
     fn effect(&self, stage: AdoptionStage) -> Effect {

@@ -1,11 +1,11 @@
 //! The safety checks of each command, evaluated again right before its step.
 
-use crate::model::{PodName, Verdict};
-use crate::plan::{Check, Effect, Goal, Plan, RequiredReads, SafeTo};
+use crate::model::{Objection, PodName, Rule, Verdict};
+use crate::plan::{Check, Effect, Goal, ObjectRef, Plan, RequiredReads, SafeTo};
 use crate::planner::promote::{self, loss};
 use crate::planner::scale::objections::{check_data_kept, scale_down_objections};
 use crate::planner::scale::{down, up};
-use crate::planner::{Situation, debug, drain, migrate, restart};
+use crate::planner::{Situation, debug, drain, migrate, restart, stop};
 
 pub(super) fn describe(to: &SafeTo) -> String {
     match to {
@@ -18,13 +18,11 @@ pub(super) fn describe(to: &SafeTo) -> String {
         SafeTo::Move {
             pod,
             to: Some(node),
+            ..
         } => format!("{pod} is safe to migrate to {node}"),
-        SafeTo::Move { pod, to: None } => format!("{pod} is safe to migrate to another node"),
+        SafeTo::Move { pod, to: None, .. } => format!("{pod} is safe to migrate to another node"),
         SafeTo::Empty(pod) => format!("other members have all data of {pod}"),
-        SafeTo::Debug { pod, .. } | SafeTo::Evict { pod, .. } => {
-            format!("{} is safe to stop", pod.name)
-        }
-        SafeTo::Restart { pod, .. } => format!("{} is safe to restart", pod.name),
+        SafeTo::Stop { pod, .. } => format!("{} is safe to stop", pod.name),
     }
 }
 
@@ -38,10 +36,7 @@ pub(super) fn reads(to: &SafeTo) -> RequiredReads {
             usage: true,
             ..everything
         },
-        SafeTo::Promote(_)
-        | SafeTo::Debug { .. }
-        | SafeTo::Evict { .. }
-        | SafeTo::Restart { .. } => everything,
+        SafeTo::Promote(_) | SafeTo::Stop { .. } => everything,
         SafeTo::ContinuePromotion(_) | SafeTo::Lose { .. } => RequiredReads {
             data_loss: true,
             ..everything
@@ -70,26 +65,50 @@ pub(super) fn judge(situation: &Situation<'_>, plan: &Plan, to: &SafeTo) -> Verd
         } => up::recheck(situation, plan, pod, revision, *deletes_pvcs),
         SafeTo::Promote(pod) => promote::recheck(situation, pod, plan),
         SafeTo::ContinuePromotion(pod) => promote::new_risks(situation, pod, plan),
-        SafeTo::Move { pod, to } => migrate::recheck(situation, pod, to.as_ref(), plan),
+        SafeTo::Move {
+            pod,
+            to,
+            is_drained,
+        } => migrate::recheck(situation, pod, to.as_ref(), *is_drained, plan),
         SafeTo::Empty(pod) => Vec::from_iter(migrate::check_other_copies(situation, pod)),
-        SafeTo::Debug { pod, state } => debug::recheck(situation, plan, pod, *state),
-        SafeTo::Evict { pod, state } => drain::recheck(situation, plan, pod, *state),
-        SafeTo::Restart { pod, state } => {
-            let Some(rolling) = plan.rolling().cloned() else {
-                return Verdict::broken("the plan is not part of a restart");
-            };
-            restart::recheck(
-                situation,
-                &restart::Restart {
-                    rolling,
-                    overrides: plan.overrides(),
-                },
-                pod,
-                *state,
-            )
+        SafeTo::Stop { pod, is_prepared } => {
+            plan.overrides()
+                .remaining(check_stop(situation, plan, pod, *is_prepared))
         }
     };
     Verdict::from_iter(objections)
+}
+
+/// Each command has its own reasons against a stop.
+fn check_stop(
+    situation: &Situation<'_>,
+    plan: &Plan,
+    pod: &ObjectRef,
+    is_prepared: bool,
+) -> Vec<Objection> {
+    if let Goal::Evict { moves, .. } = plan.goal {
+        return stop::recheck(situation, plan, pod, is_prepared, |row| {
+            drain::check_eviction(situation, row, moves, false)
+        });
+    }
+    if plan.debug_target().is_some() {
+        return stop::recheck(situation, plan, pod, is_prepared, |row| {
+            debug::check_stop(situation, row)
+        });
+    }
+
+    let Some(rolling) = plan.rolling().cloned() else {
+        return vec![Rule::Condition.permanent("the plan is not part of a restart")];
+    };
+    let restart = restart::Restart {
+        rolling,
+        overrides: plan.overrides(),
+    };
+    let mut found = restart::check_database(situation, &restart);
+    found.extend(stop::recheck(situation, plan, pod, is_prepared, |row| {
+        restart::check_next(situation, &restart, row)
+    }));
+    found
 }
 
 /// Runs the safety checks of a removal again. Only the highest ordinal can be removed.

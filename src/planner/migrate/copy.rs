@@ -3,19 +3,22 @@
 
 use super::rebuild::{is_redundant, source_claims};
 use super::{
-    MaintenanceSteps, MemberVolumes, Migrate, MoveSteps, START_TIMEOUT, Strategy, downtime_phase,
-    evict, eviction_phase, reattach_notes, restart_notes, stays_cordoned_note,
+    MemberVolumes, Migrate, MoveSteps, START_TIMEOUT, Strategy, downtime_phase, evict,
+    eviction_phase, health, may_stop, no_other_primary, reattach_notes, restart_notes,
+    stays_cordoned_note,
 };
 use crate::analyze::facts::Row;
 use crate::engine::FollowEmpty;
 use crate::model::{Node, NodeName, Objection, Rule};
 use crate::phrase::{Text, bytes, kubectl, quantity, text};
 use crate::plan::{
-    AppliedWhen, Check, Effect, MemberIs, NewVolume, ObjectRef, Outage, Phase, RelocatedClaim,
-    Relocation, RelocationNode, Reversal, SetHas, Stage, Step, Timeout, Undo, UndoRules, When,
+    AppliedWhen, Check, Effect, MemberIs, NewVolume, ObjectRef, Outage, Pause, Phase,
+    RelocatedClaim, Relocation, RelocationNode, Reversal, SetHas, Stage, Step, Timeout, Undo,
+    UndoRules, When,
 };
+use crate::planner::downtime::{Downtime, Start, Work};
 use crate::planner::hold;
-use crate::planner::{Situation, outage_note, reconnect};
+use crate::planner::{Situation, outage_note};
 
 /// Timeout of a stage that only sends API requests.
 pub(super) const API_STAGE_TIMEOUT: Timeout = Timeout::seconds(60);
@@ -31,6 +34,7 @@ const COPY_TIMEOUT: Timeout = Timeout::seconds(7 * 24 * 60 * 60);
 pub(super) fn plan_copy(
     situation: &Situation<'_>,
     member: &MemberVolumes<'_>,
+    downtime: &Downtime<'_>,
     target: &Node,
     request: &Migrate,
 ) -> MoveSteps {
@@ -49,7 +53,8 @@ pub(super) fn plan_copy(
         notes: notes(situation, member, &relocation),
         confirmations: Vec::new(),
         max_downtime: Some(Timeout::seconds(request.copy.max_downtime_seconds)),
-        phases: phases(situation, member, &relocation, request),
+        cordons: !relocation.is_in_place(),
+        work: work(situation, member, downtime, &relocation, request),
     }
 }
 
@@ -164,12 +169,13 @@ fn relocation_node(node: &Node) -> RelocationNode {
     }
 }
 
-fn phases(
+fn work(
     situation: &Situation<'_>,
     member: &MemberVolumes<'_>,
+    downtime: &Downtime<'_>,
     relocation: &Relocation,
     request: &Migrate,
-) -> Vec<Phase> {
+) -> Work {
     let step = |stage, why: &str, timeout| {
         stage_step(
             stage,
@@ -187,9 +193,9 @@ fn phases(
     // Checked from the start, so that a long copy is not wasted on a run that a later step would
     // stop.
     let replicas = Check::Set(SetHas::Replicas(situation.workload.replicas));
-    let mut maintenance = MaintenanceSteps::of(situation, member);
+    let rules = Phase::default().holding([replicas.clone()]);
 
-    let mut live = vec![
+    let copy = rules.with([
         stage_step(
             Stage::Protect,
             relocation,
@@ -202,26 +208,34 @@ fn phases(
             undo_by(Stage::Discard, relocation),
             PREPARE_TIMEOUT,
         ),
-    ];
-    live.append(&mut maintenance.early);
-    live.push(step(Stage::Copy, undone_by_discard, COPY_TIMEOUT));
-    live.append(&mut maintenance.before);
+        step(Stage::Copy, undone_by_discard, COPY_TIMEOUT),
+    ]);
 
     // Cordon only after the copy: a pod that restarts during the copy must be able to return to its
     // node.
-    live.extend(hold_steps(relocation, maintenance.rejoined_when.clone()));
+    let is_back = health::after_undo(situation, member, downtime);
+    let hold = rules.with(hold_steps(relocation, is_back));
+
+    // Kubernetes starts a replica once it has its new volumes. A primary needs the run until it
+    // accepts writes.
+    let pauses_writes = no_other_primary(situation, member).map(|_| Pause::Writes);
+    let pause = pauses_writes.or(Some(Pause::Member));
 
     let undo_note =
         "the StatefulSet recreates the pod on the old volume once the node is schedulable";
+    let target = Some(NodeName(relocation.target.node.name.clone()));
     let evict = evict(
         situation,
         member,
-        Some(NodeName(relocation.target.node.name.clone())),
+        downtime,
+        target.clone(),
         request,
         undo_note,
     );
     let mut eviction = eviction_phase(situation, member, evict).holding([replicas.clone()]);
+    eviction.pause = pause;
     let stopped = Phase {
+        pause,
         holds: eviction.undo.requires.clone(),
         holds_after_resume: eviction.holds_after_resume.clone(),
         ..downtime_phase([])
@@ -263,23 +277,23 @@ fn phases(
         finish
     ));
 
-    let mut wait_ready = wait_ready_step(situation, member, relocation, &maintenance.healthy_when);
-    let after = maintenance.into_steps_after(&mut wait_ready);
-    vec![
-        Phase::of(live).holding([replicas.clone()]),
-        eviction,
-        stopped.with(final_pass).holding([replicas]),
-        swap,
-        Phase {
-            outage: Some(Outage::Down),
-            ..Phase::of(reconnect::after(situation, pod, wait_ready))
-        },
-        Phase::of(after.into_iter().chain([step(
-            Stage::Finalize,
-            "the old volume is kept",
-            API_STAGE_TIMEOUT,
-        )])),
-    ]
+    let starting = Phase {
+        outage: Some(Outage::Down),
+        pause: pauses_writes,
+        ..Phase::default()
+    };
+    let finalize = step(Stage::Finalize, "the old volume is kept", API_STAGE_TIMEOUT);
+    Work {
+        rules,
+        requires: Vec::new(),
+        while_serving: vec![copy],
+        before_stop: vec![hold],
+        may_stop: may_stop(situation, member, target, false),
+        stop: vec![eviction],
+        while_down: vec![stopped.with(final_pass).holding([replicas]), swap],
+        start: Some(start(situation, member, relocation, starting)),
+        afterwards: vec![Phase::of([finalize])],
+    }
 }
 
 /// Once a member that resyncs has stopped, it may start on its old volume only while the others
@@ -391,40 +405,37 @@ fn swap_step(situation: &Situation<'_>, relocation: &Relocation, timeout: Timeou
     step
 }
 
-/// Waits until the member is ready with its new volumes.
-fn wait_ready_step(
+/// The start of the member with its new volumes.
+fn start(
     situation: &Situation<'_>,
     member: &MemberVolumes<'_>,
     relocation: &Relocation,
-    healthy_when: &[Check],
-) -> Step {
-    let pod_name = &relocation.member;
-    let to = NodeName(relocation.target.node.name.clone());
-    let mut ensures = Vec::new();
+    rules: Phase,
+) -> Start {
+    let pod = &relocation.member;
+    let to = relocation.required_node();
+    let claims = claim_refs(relocation);
+    let is_scheduled = MemberIs::ScheduledOn {
+        to: to.clone(),
+        claims: claims.clone(),
+    };
+    let mut is_ready = Vec::new();
     if member.reattached().next().is_some() {
-        ensures.push(member.reattached_check(situation, relocation.required_node()));
+        is_ready.push(member.reattached_check(situation, to.clone()));
     }
+    is_ready.push(Check::Member(
+        pod.clone(),
+        MemberIs::RunningOn { to, claims },
+    ));
 
-    let moved = Check::Member(
-        pod_name.clone(),
-        MemberIs::RunningOn {
-            to: relocation.required_node(),
-            claims: claim_refs(relocation),
-        },
-    );
-    ensures.push(moved);
-    ensures.extend_from_slice(healthy_when);
-
-    Step {
-        when: When::Always,
-        requires: Vec::new(),
-        effect: relocate(Stage::AwaitMember, relocation),
-        applied_when: AppliedWhen::Idempotent,
-        ensures,
-        undo: Undo::NotNeeded {
-            why: format!("{pod_name} stays on {to}"),
-        },
-        timeout: START_TIMEOUT,
+    let undo = Undo::NotNeeded {
+        why: format!("{pod} stays on {}", relocation.target.node.name),
+    };
+    let wait = stage_step(Stage::AwaitMember, relocation, undo, START_TIMEOUT);
+    Start {
+        is_new: vec![Check::Member(pod.clone(), is_scheduled)],
+        has_rejoined: health::after_move(situation, member),
+        ..Start::new(rules, wait, is_ready)
     }
 }
 

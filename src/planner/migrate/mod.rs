@@ -6,7 +6,7 @@ mod claims;
 mod cleanup;
 mod copy;
 mod fit;
-mod maintenance;
+mod health;
 mod objections;
 mod out_of_service;
 mod reattach;
@@ -24,21 +24,20 @@ pub(super) use fit::scheduling_conflicts;
 
 use jiff::Timestamp;
 
-use super::consumers::{self, NextLog};
+use super::downtime::{self, Downtime, Work};
+use super::draft::Draft;
 use super::objections::node_off_unconfirmed;
-use super::promote::pod_fence;
 use super::{Refusal, START_SECONDS, START_TIMEOUT, Situation};
 use crate::model::{ClaimPolicy, EphemeralKind, Node, NodeName, Overrides, PodName, Role, Rule};
 use crate::phrase::{Text, kubectl, list, text};
 pub use crate::plan::Strategy;
 use crate::plan::{
-    AppliedWhen, Check, Confirmation, CopyOptions, Effect, Goal, MemberIs, NodeIs, ObjectRef,
-    OnFailure, Outage, Phase, Plan, RolesHave, RunId, SafeTo, SetHas, Stage, Step, Summary,
-    Timeout, Undo, UndoRules, VolumeChange, VolumeChoice, When,
+    AppliedWhen, Check, Confirmation, CopyOptions, Effect, Goal, MemberIs, NextNode, NodeIs,
+    ObjectRef, OnFailure, Outage, Phase, Plan, Returns, RolesHave, RunId, SafeTo, Step,
+    StoppedMember, Summary, Timeout, Undo, UndoRules, VolumeChange, VolumeChoice, When,
 };
 pub(super) use cleanup::check_node_stable;
 pub use cleanup::{Cleanup, cleanup, members_with_leftovers};
-use maintenance::{MaintenanceSteps, all_healthy};
 use objections::MoveKind;
 pub(super) use objections::{check_owner, recheck};
 pub(super) use rebuild::check_other_copies;
@@ -121,7 +120,7 @@ pub fn migrate(
     };
     let mut objections = objections::objections(situation, &member, to, move_kind);
     if !move_kind.node_off && !is_rebuild {
-        objections.extend(maintenance::objections(situation, &member));
+        objections.extend(downtime::objections(situation, pod_name));
     }
     if let Destination::Node(target) = to
         && !is_rebuild
@@ -130,6 +129,7 @@ pub fn migrate(
     }
 
     let mut accepted = request.overrides.accept(objections).map_err(refused)?;
+    let downtime = Downtime::of(situation, stopped(situation, &member, move_kind));
     let MoveSteps {
         to,
         summary,
@@ -137,20 +137,30 @@ pub fn migrate(
         notes,
         confirmations,
         max_downtime,
-        mut phases,
+        cordons,
+        work,
     } = match to {
         Destination::Node(target) if is_rebuild => {
             let may_change_role = accepted
                 .iter()
                 .any(|objection| objection.rule == Rule::RoleReset);
-            rebuild::plan_rebuild(situation, &member, target, request, may_change_role)
+            rebuild::plan_rebuild(
+                situation,
+                &member,
+                &downtime,
+                target,
+                request,
+                may_change_role,
+            )
         }
-        Destination::Node(target) => copy::plan_copy(situation, &member, target, request),
+        Destination::Node(target) => {
+            copy::plan_copy(situation, &member, &downtime, target, request)
+        }
         Destination::SchedulerChoice(requested_node) if move_kind.node_off => {
             out_of_service::plan_out_of_service(situation, &member, requested_node, request)
         }
         Destination::SchedulerChoice(requested_node) => {
-            reattach::plan_reattach(situation, &member, requested_node, request)
+            reattach::plan_reattach(situation, &member, &downtime, requested_node, request)
         }
     };
     if let Some(off) = confirmations.first()
@@ -162,31 +172,14 @@ pub fn migrate(
         accepted.extend(request.overrides.accept([unconfirmed]).map_err(refused)?);
     }
 
-    if is_rebuild && situation.is_kept_down_by_pod(pod_name) {
-        phases.insert(
-            0,
-            Phase::of(pod_fence::move_to_volumes(situation, pod_name)),
-        );
-    }
-
     let goal = Goal::Migrate {
         pod: pod_name.clone(),
         from: member.node.name(),
         to,
         empty: is_rebuild,
     };
-    let is_cordoned = phases.iter().flat_map(|phase| &phase.steps).any(|step| {
-        matches!(
-            step.effect,
-            Effect::Cordon { cordoned: true, .. }
-                | Effect::Relocate {
-                    stage: Stage::Cordon,
-                    ..
-                }
-        )
-    }) || member.node.unschedulable;
     let mut cleanup_notes = retained_notes.clone();
-    if is_cordoned {
+    if cordons || member.node.unschedulable {
         cleanup_notes.extend(stays_cordoned_note(&member));
     }
 
@@ -198,43 +191,34 @@ pub fn migrate(
         confirmations,
         max_downtime,
         ..situation.plan(id, now, goal, accepted)
-    }
-    .with_phases(phases);
-    let may_be_primary = !is_rebuild && no_other_primary(situation, &member).is_some();
-    if may_be_primary && super::hold::may_wait_for_lower_ordinal(situation, pod_name, None) {
-        plan.may_create_pod = Some(pod_name.clone());
-    }
-    for step in plan.steps_mut() {
-        // The undo must remove the copy and the taint even if the member was scaled away, and never
-        // becomes ready.
-        if let Undo::Reverse(reversal) = &mut step.undo {
-            for check in &mut reversal.ensures {
-                *check = Check::Unless {
-                    exception: Box::new(Check::Set(SetHas::FewerReplicas(
-                        situation.workload.replicas,
-                    ))),
-                    check: Box::new(check.clone()),
-                };
-            }
-        }
-    }
-    let next_log = if is_rebuild {
-        NextLog::Other
-    } else {
-        NextLog::Same
     };
-    plan.caveats
-        .extend(consumers::caveats(situation, pod_name, next_log));
     if is_rebuild {
         let fill = super::helper::plan_fill(situation, pod_name);
         plan.caveats.extend(fill.caveat);
-    } else {
-        plan = super::configuration::around_restart(situation, pod_name, true, plan);
-        if situation.is_primary(pod_name) {
-            plan = super::early_route::around_start(situation, pod_name, plan);
-        }
     }
-    Ok(plan)
+    Ok(downtime.plan(Draft::new(plan), work))
+}
+
+fn stopped(
+    situation: &Situation<'_>,
+    member: &MemberVolumes<'_>,
+    move_kind: MoveKind,
+) -> StoppedMember {
+    let mut stopped = downtime::stopped(situation, &member.row.pod, Returns::Unchanged);
+    if !member.stays {
+        stopped.next_node = NextNode::Other;
+    }
+    if move_kind.is_rebuild {
+        stopped.returns = Returns::Rebuilt;
+        stopped.is_primary = false;
+        stopped.is_working &= !move_kind.node_off;
+    } else {
+        stopped.is_primary |= no_other_primary(situation, member).is_some();
+        stopped.is_primary &= !move_kind.is_demoted_first;
+        // A server whose pod is not ready may still have data to save.
+        stopped.is_working = !move_kind.node_off;
+    }
+    stopped
 }
 
 /// Applies `--volume` to a run that is resumed. A member that gets its copy back restarts once
@@ -317,7 +301,9 @@ struct MoveSteps {
     notes: Vec<Text>,
     confirmations: Vec<Confirmation>,
     max_downtime: Option<Timeout>,
-    phases: Vec<Phase>,
+    /// Whether a step cordons the source node.
+    cordons: bool,
+    work: Work,
 }
 
 fn cordon(member: &MemberVolumes<'_>, healthy_when: Vec<Check>) -> Step {
@@ -342,22 +328,35 @@ fn cordon(member: &MemberVolumes<'_>, healthy_when: Vec<Check>) -> Step {
     }
 }
 
+/// The preconditions of taking the member down.
+fn may_stop(
+    situation: &Situation<'_>,
+    member: &MemberVolumes<'_>,
+    to: Option<NodeName>,
+    is_drained: bool,
+) -> Vec<Check> {
+    let pod = member.row.pod.clone();
+    let mut checks = vec![Check::Safe(SafeTo::Move {
+        pod,
+        to,
+        is_drained,
+    })];
+    checks.extend(no_other_primary(situation, member));
+    checks
+}
+
 /// Evicts the member's pod; `undo_note` explains why the step needs no undo.
 fn evict(
     situation: &Situation<'_>,
     member: &MemberVolumes<'_>,
+    downtime: &Downtime<'_>,
     to: Option<NodeName>,
     request: &Migrate,
     undo_note: &str,
 ) -> Step {
     Step {
         when: When::UnlessApplied,
-        requires: std::iter::once(Check::Safe(SafeTo::Move {
-            pod: member.row.pod.clone(),
-            to,
-        }))
-        .chain(no_other_primary(situation, member))
-        .collect(),
+        requires: may_stop(situation, member, to, downtime.is_drained()),
         effect: Effect::Evict {
             pod: member.pod.clone(),
         },

@@ -7,7 +7,7 @@ use crate::phrase::{kubectl, text};
 use crate::plan::{Goal, Plan, Stage};
 use crate::planner::Situation;
 use crate::planner::objections::{check_autoscalers, check_not_deleting, check_rollout};
-use crate::planner::stop::{Disruption, may_stop};
+use crate::planner::stop::{Disruption, applies_once_prepared, may_stop};
 
 /// The properties of a migration that select its checks.
 #[derive(Clone, Copy)]
@@ -109,6 +109,7 @@ pub(in crate::planner) fn recheck(
     situation: &Situation<'_>,
     pod_name: &PodName,
     to: Option<&NodeName>,
+    is_drained: bool,
     plan: &Plan,
 ) -> Vec<Objection> {
     let mut member = match MemberVolumes::of(situation, pod_name) {
@@ -147,12 +148,12 @@ pub(in crate::planner) fn recheck(
         }
         (Ok(destination), _) => {
             let is_rebuild = matches!(plan.goal, Goal::Migrate { empty: true, .. });
-            plan.overrides().remaining(objections(
-                situation,
-                &member,
-                destination,
-                MoveKind::of(&member, is_rebuild),
-            ))
+            let move_kind = MoveKind::of(&member, is_rebuild);
+            let mut found = objections(situation, &member, destination, move_kind);
+            if is_drained {
+                found.retain(|objection| applies_once_prepared(member.row, objection.rule));
+            }
+            plan.overrides().remaining(found)
         }
         (Err(objections), _) => objections,
     }

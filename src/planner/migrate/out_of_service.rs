@@ -3,18 +3,20 @@
 //! and the scheduler chooses another node for the member.
 //! <https://kubernetes.io/docs/concepts/cluster-administration/node-shutdown/#non-graceful-node-shutdown>
 
-use super::reattach::wait_reattached_step;
+use super::reattach::start_reattached;
 use super::{
-    MemberVolumes, Migrate, MoveSteps, all_healthy, fit, reattach_notes, restart_notes, unreachable,
+    MemberVolumes, Migrate, MoveSteps, fit, health, may_stop, reattach_notes, restart_notes,
+    unreachable,
 };
 use crate::analyze::facts::PodState;
 use crate::model::{Node, NodeName, PodName, StrandedPod};
 use crate::phrase::{Text, agree, list, text};
 use crate::plan::{
-    AppliedWhen, Check, Effect, NodeIs, ObjectRef, Phase, SafeTo, Step, Timeout, Undo, When,
+    AppliedWhen, Check, Effect, NodeIs, ObjectRef, Phase, Step, Timeout, Undo, When,
 };
+use crate::planner::Situation;
+use crate::planner::downtime::Work;
 use crate::planner::objections::node_off_confirmation;
-use crate::planner::{Situation, reconnect};
 
 /// Timeout of one request.
 const REQUEST_TIMEOUT: Timeout = Timeout::seconds(60);
@@ -34,22 +36,22 @@ pub(super) fn plan_out_of_service(
     let unready = other_unready_members(situation, member);
 
     // Other members that are not ready may be on the same node: the plan does not wait for them.
-    let healthy_when = if unready.is_empty() {
-        all_healthy(situation, member)
-    } else {
-        Vec::new()
+    let mut start = start_reattached(situation, member, sole_candidate);
+    if unready.is_empty() {
+        start.has_rejoined = health::after_move(situation, member);
+    }
+    let mut work = Work {
+        start: Some(start),
+        ..Work::default()
     };
-    let mut phases = Vec::new();
     if !already_tainted {
-        phases.push(add_taint_phase(
+        work.stop.push(add_taint_phase(
             situation,
             member,
             requested_node.map(Node::name),
         ));
     }
 
-    let wait = wait_reattached_step(situation, member, sole_candidate, healthy_when);
-    phases.push(Phase::of(reconnect::after(situation, pod_name, wait)));
     let mut notes = if already_tainted {
         vec![text!(
             "{source} already has the out-of-service taint: this plan only waits"
@@ -91,7 +93,8 @@ pub(super) fn plan_out_of_service(
         notes,
         confirmations,
         max_downtime: None,
-        phases,
+        cordons: false,
+        work,
     }
 }
 
@@ -109,18 +112,13 @@ fn add_taint_phase(
         tainted,
         member: pod_name.clone(),
     };
-    let safe_to_move = Check::Safe(SafeTo::Move {
-        pod: pod_name.clone(),
-        to,
-    });
     let still_unreachable = unreachable::last_heartbeat(situation, member.node)
         .map(|since| Check::Node(node.clone(), NodeIs::SilentSince(since)));
+    let mut requires = may_stop(situation, member, to, false);
+    requires.extend(still_unreachable);
     let step = Step {
         when: When::Always,
-        requires: std::iter::once(safe_to_move)
-            .chain(still_unreachable)
-            .chain(super::no_other_primary(situation, member))
-            .collect(),
+        requires,
         effect: effect(true),
         applied_when: AppliedWhen::Observed(check(true)),
         ensures: vec![check(true)],

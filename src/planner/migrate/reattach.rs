@@ -2,13 +2,14 @@
 //! evicted, and the scheduler chooses another node.
 
 use super::{
-    MaintenanceSteps, MemberVolumes, Migrate, MoveSteps, START_SECONDS, cordon, evict,
-    eviction_phase, fit, reattach_notes, restart_notes, stays_cordoned_note,
+    MemberVolumes, Migrate, MoveSteps, START_SECONDS, cordon, evict, eviction_phase, fit, health,
+    may_stop, reattach_notes, restart_notes, stays_cordoned_note,
 };
 use crate::model::Node;
 use crate::phrase::{Text, list};
-use crate::plan::{self, AppliedWhen, Check, Effect, Outage, SetHas, Step, Timeout, Undo, When};
-use crate::planner::{Situation, outage_note, reconnect};
+use crate::plan::{Check, Outage, Phase, PodIs, SetHas, Step, Timeout, Undo};
+use crate::planner::downtime::{Downtime, Start, Work};
+use crate::planner::{Situation, outage_note};
 
 /// Timeout for a driver to detach and attach volumes, in seconds.
 const ATTACH_SECONDS: u64 = 600;
@@ -17,6 +18,7 @@ const ATTACH_SECONDS: u64 = 600;
 pub(super) fn plan_reattach(
     situation: &Situation<'_>,
     member: &MemberVolumes<'_>,
+    downtime: &Downtime<'_>,
     requested_node: Option<&Node>,
     request: &Migrate,
 ) -> MoveSteps {
@@ -24,37 +26,23 @@ pub(super) fn plan_reattach(
     let pod_name = &member.row.pod;
     let candidates = fit::candidates(situation, member);
     let sole_candidate = fit::sole_candidate(requested_node, &candidates);
-    let mut maintenance = MaintenanceSteps::of(situation, member);
-    let mut steps = std::mem::take(&mut maintenance.early);
-    steps.append(&mut maintenance.before);
-    if !member.node.unschedulable {
-        steps.push(cordon(member, maintenance.rejoined_when.clone()));
-    }
+    let cordons = !member.node.unschedulable;
+    let cordon = cordons.then(|| cordon(member, health::after_undo(situation, member, downtime)));
 
     let undo_note = "the StatefulSet recreates the pod, and the scheduler chooses its node";
-    let evict = evict(
-        situation,
-        member,
-        requested_node.map(Node::name),
-        request,
-        undo_note,
-    );
-    let mut wait = wait_reattached_step(
-        situation,
-        member,
-        sole_candidate,
-        maintenance.healthy_when.clone(),
-    );
-    let after = maintenance.into_steps_after(&mut wait);
-    let phases = vec![
-        plan::Phase::of(steps),
-        eviction_phase(situation, member, evict),
-        plan::Phase {
-            outage: Some(Outage::Down),
-            ..plan::Phase::of(reconnect::after(situation, pod_name, wait))
-        },
-        plan::Phase::of(after),
-    ];
+    let to = requested_node.map(Node::name);
+    let evict = evict(situation, member, downtime, to.clone(), request, undo_note);
+    let mut start = start_reattached(situation, member, sole_candidate);
+    start.rules.outage = Some(Outage::Down);
+    start.has_rejoined = health::after_move(situation, member);
+    let work = Work {
+        before_stop: vec![Phase::of(cordon)],
+        may_stop: may_stop(situation, member, to, false),
+        stop: vec![eviction_phase(situation, member, evict)],
+        start: Some(start),
+        ..Work::default()
+    };
+
     let mut notes = reattach_notes(situation, member);
     notes.push(fit::scheduler_note(&candidates, pod_name));
     notes.extend(ignored_flags_note(request));
@@ -74,7 +62,8 @@ pub(super) fn plan_reattach(
         notes,
         confirmations: Vec::new(),
         max_downtime: None,
-        phases,
+        cordons,
+        work,
     }
 }
 
@@ -93,12 +82,11 @@ pub(super) fn ignored_flags_note(request: &Migrate) -> Option<Text> {
 
 /// Waits for the member on another node. Detaching is never forced: the old node might still write
 /// to the volume.
-pub(super) fn wait_reattached_step(
+pub(super) fn start_reattached(
     situation: &Situation<'_>,
     member: &MemberVolumes<'_>,
     sole_candidate: Option<&Node>,
-    healthy_when: Vec<Check>,
-) -> Step {
+) -> Start {
     let pod_name = &member.row.pod;
     let destination =
         sole_candidate.map_or_else(|| "another node".to_owned(), |node| node.meta.name.clone());
@@ -110,23 +98,22 @@ pub(super) fn wait_reattached_step(
         .map(|volume| volume.claim.meta.name.clone())
         .collect();
 
-    Step {
-        when: When::Always,
-        requires: Vec::new(),
-        effect: Effect::Wait {
-            description: format!(
-                "wait for {pod_name} to be ready on {destination} with {}",
-                list(&claims)
-            ),
-        },
-        applied_when: AppliedWhen::Idempotent,
-        ensures: [reattached, replicas]
-            .into_iter()
-            .chain(healthy_when)
-            .collect(),
+    let description = format!(
+        "wait for {pod_name} to be ready on {destination} with {}",
+        list(&claims)
+    );
+    let timeout = Timeout::seconds(situation.pod_stop_seconds() + ATTACH_SECONDS + START_SECONDS);
+    let wait = Step {
         undo: Undo::NotNeeded {
             why: format!("{pod_name} stays on its new node"),
         },
-        timeout: Timeout::seconds(situation.pod_stop_seconds() + ATTACH_SECONDS + START_SECONDS),
+        ..Step::wait(description, Vec::new(), timeout)
+    };
+    Start {
+        is_new: vec![
+            Check::Pod(member.pod.clone(), PodIs::Deleted),
+            replicas.clone(),
+        ],
+        ..Start::new(Phase::default(), wait, vec![reattached, replicas])
     }
 }

@@ -7,7 +7,7 @@ use super::copy::{
 };
 use super::{
     MemberVolume, MemberVolumes, Migrate, MoveSteps, downtime_phase, evict, eviction_notes,
-    eviction_phase, stays_cordoned_note,
+    eviction_phase, health, may_stop, stays_cordoned_note,
 };
 use crate::analyze::facts::PodState;
 use crate::analyze::find_diverged;
@@ -18,12 +18,13 @@ use crate::model::{
 };
 use crate::phrase::{Text, kubectl, list, text};
 use crate::plan::{
-    AppliedWhen, Check, Effect, HelperVolumes, MemberIs, ObjectRef, Outage, Phase, PodIs,
+    AppliedWhen, Check, Effect, HelperVolumes, MemberIs, ObjectRef, Outage, Pause, Phase, PodIs,
     Relocation, Reversal, RolesHave, SafeTo, SetHas, Stage, Step, Timeout, Undo, UndoRules,
     VolumeIs, When,
 };
+use crate::planner::downtime::{Downtime, Start, Work};
 use crate::planner::objections::node_off_confirmation;
-use crate::planner::promote::{clients, fence};
+use crate::planner::promote::{clients, fence, pod_fence};
 use crate::planner::scale::objections;
 use crate::planner::{Situation, helper};
 
@@ -281,6 +282,7 @@ pub(super) fn is_redundant(situation: &Situation<'_>, name: &PodName) -> bool {
 pub(super) fn plan_rebuild(
     situation: &Situation<'_>,
     member: &MemberVolumes<'_>,
+    downtime: &Downtime<'_>,
     target: &Node,
     request: &Migrate,
     may_change_role: bool,
@@ -289,8 +291,11 @@ pub(super) fn plan_rebuild(
     let pod = &relocation.member;
     let fill = helper::plan_fill(situation, &relocation.member);
 
-    // A rejoin that has failed leaves its helper pod.
     let mut prepare = Vec::new();
+    if situation.is_kept_down_by_pod(pod) {
+        prepare.extend(pod_fence::move_to_volumes(situation, pod));
+    }
+    // A rejoin that has failed leaves its helper pod.
     if relocation.was_fenced {
         prepare.push(helper::delete_step(pod));
     }
@@ -320,25 +325,21 @@ pub(super) fn plan_rebuild(
         ));
     }
 
-    let replace = if member.is_absent {
+    let mut work = if member.is_absent {
         replace_absent(situation, relocation)
     } else {
         replace_running(
             situation,
             member,
+            downtime,
             relocation,
             request,
             &fill,
             may_change_role,
         )
     };
-
-    let resync = resync_steps(relocation, &fill);
-
-    let replicas = Check::Set(SetHas::Replicas(situation.workload.replicas));
-    let until_swapped = std::iter::once(Phase::of(prepare))
-        .chain(replace)
-        .map(|phase| phase.holding([replicas.clone()]));
+    work.while_serving = vec![work.rules.with(prepare)];
+    work.afterwards = vec![Phase::of(resync_steps(relocation, &fill))];
 
     // For a fenced member, the user has confirmed during the failover that its node is off.
     let silent = situation
@@ -369,7 +370,8 @@ pub(super) fn plan_rebuild(
         notes,
         confirmations: Vec::from_iter(silent.map(|node| node_off_confirmation(node.as_str()))),
         max_downtime: None,
-        phases: until_swapped.chain([Phase::of(resync)]).collect(),
+        cordons: !member.is_absent && !relocation.is_in_place(),
+        work,
     }
 }
 
@@ -378,25 +380,34 @@ pub(super) fn plan_rebuild(
 fn replace_running(
     situation: &Situation<'_>,
     member: &MemberVolumes<'_>,
+    downtime: &Downtime<'_>,
     relocation: &Relocation,
     request: &Migrate,
     fill: &Rebuild,
     may_change_role: bool,
-) -> Vec<Phase> {
+) -> Work {
     let pod = &relocation.member;
     // An undo does not wait for replication, which may be broken on the old volumes.
     let mut ready = Vec::new();
     if member.row.state == PodState::Ready && !relocation.may_have_diverged {
-        ready.push(Check::Set(SetHas::ReadyPods(situation.workload.replicas)));
+        let all_ready = Check::Set(SetHas::ReadyPods(situation.workload.replicas));
+        ready.push(health::unless_scaled_down(situation, all_ready));
     }
 
-    let hold = Phase::of(hold_steps(relocation, ready));
+    let rules = while_not_scaled(situation);
+    let hold = rules.with(hold_steps(relocation, ready));
+    let keeping_down = |phase: Phase| Phase {
+        pause: Some(Pause::Member),
+        ..phase.holding(rules.holds.clone())
+    };
 
     let undo_note = "the StatefulSet recreates the pod once the node is schedulable";
+    let target = Some(NodeName(relocation.target.node.name.clone()));
     let evict = evict(
         situation,
         member,
-        Some(NodeName(relocation.target.node.name.clone())),
+        downtime,
+        target.clone(),
         request,
         undo_note,
     );
@@ -408,23 +419,16 @@ fn replace_running(
     let mut swap = swap_step(situation, relocation, undo_by(Stage::SwapBack, relocation));
     swap.timeout = super::START_TIMEOUT;
 
-    // A step of its own, so that the pause ends with the swap: readiness may need the resync.
-    let wait = Effect::Wait {
-        description: format!("wait for {pod} to be ready"),
-    };
-    let mut start = Step::idempotent(
-        wait,
-        Undo::not_needed("it changes nothing"),
-        Rebuild::TIMEOUT,
-    );
-    start.ensures.push(runs_on_new_volumes(relocation));
+    // The pause ends with the swap: readiness may need the resync, which may take hours.
+    let mut start = start(relocation, rules.clone());
+    start.rules.outage = Some(Outage::Down);
     if fill.after.is_empty() {
-        start.ensures.extend(fill.resynced_when.clone());
+        start.has_rejoined.extend(fill.resynced_when.clone());
     }
 
     let mut swap = Phase {
         outage: Some(Outage::Down),
-        ..Phase::of([swap, start])
+        ..Phase::of([swap])
     };
     let old_volumes = relocation
         .claims
@@ -438,12 +442,30 @@ fn replace_running(
         );
         swap.undo.risks.push((Rule::OldRole, why));
     }
-    vec![hold, eviction, downtime_phase([reserve]), swap]
+    Work {
+        before_stop: vec![hold],
+        may_stop: may_stop(situation, member, target, false),
+        stop: vec![keeping_down(eviction)],
+        while_down: vec![keeping_down(downtime_phase([reserve])), keeping_down(swap)],
+        start: Some(start),
+        rules,
+        ..Work::default()
+    }
+}
+
+fn while_not_scaled(situation: &Situation<'_>) -> Phase {
+    Phase::default().holding([Check::Set(SetHas::Replicas(situation.workload.replicas))])
+}
+
+fn start(relocation: &Relocation, rules: Phase) -> Start {
+    let description = format!("wait for {} to be ready", relocation.member);
+    let wait = Step::wait(description, Vec::new(), Rebuild::TIMEOUT);
+    Start::new(rules, wait, vec![runs_on_new_volumes(relocation)])
 }
 
 /// Swaps the volumes of a member that is down already. The fence keeps it from starting on the old
 /// ones, whatever becomes of its node.
-fn replace_absent(situation: &Situation<'_>, relocation: &Relocation) -> Vec<Phase> {
+fn replace_absent(situation: &Situation<'_>, relocation: &Relocation) -> Work {
     let pod = &relocation.member;
     let volumes = situation.bound_volumes(&relocation.member);
     let mut stop = Vec::new();
@@ -473,8 +495,6 @@ fn replace_absent(situation: &Situation<'_>, relocation: &Relocation) -> Vec<Pha
         relocation,
         MemberIs::NotScheduled { terminating: None },
     );
-    stop.push(reserve);
-    stop[0].requires.push(has_other_copy(situation, pod));
 
     let why = format!("{pod} may have been a primary, so it does not return to its old volumes");
     let by = Reversal {
@@ -507,13 +527,19 @@ fn replace_absent(situation: &Situation<'_>, relocation: &Relocation) -> Vec<Pha
         requires: vec![Check::ClaimsKept(claims)],
         ..UndoRules::default()
     };
-    vec![
-        Phase::of(stop),
-        Phase {
-            undo,
-            ..Phase::of([swap])
-        },
-    ]
+    let rules = while_not_scaled(situation);
+    let swap = Phase {
+        undo,
+        ..rules.with([swap])
+    };
+    Work {
+        may_stop: vec![has_other_copy(situation, pod)],
+        stop: vec![rules.with(stop)],
+        while_down: vec![rules.with([reserve]), swap],
+        start: Some(start(relocation, Phase::default())),
+        rules,
+        ..Work::default()
+    }
 }
 
 /// The steps once the member has its new volumes.
@@ -528,22 +554,13 @@ fn resync_steps(relocation: &Relocation, fill: &Rebuild) -> Vec<Step> {
         )
         .collect();
     let mut steps = helper::once(started.clone(), fill.after.clone());
-    let wait = Effect::Wait {
-        description: format!("wait for {} to be in sync", relocation.member),
-    };
+    let description = format!("wait for {} to be in sync", relocation.member);
     let in_sync = fill
         .resynced_when
         .clone()
         .unwrap_or_else(|| Check::Member(relocation.member.clone(), MemberIs::Rejoined));
     let ensures = started.into_iter().chain([in_sync]).collect();
-    steps.push(Step {
-        ensures,
-        ..Step::idempotent(
-            wait,
-            Undo::not_needed("it changes nothing"),
-            Rebuild::TIMEOUT,
-        )
-    });
+    steps.push(Step::wait(description, ensures, Rebuild::TIMEOUT));
 
     // The PVCs of the sources are checked only now: if a source has lost its data, the old volume
     // is safest while no member runs on it.

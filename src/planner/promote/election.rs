@@ -5,9 +5,13 @@ use super::parts::{PlanParts, ask_engine};
 use super::phases::{self, only_primaries};
 use super::{Planning, fence};
 use crate::engine::{ElectionDetails, MemberServer, PromotionRequest};
-use crate::model::{Objection, Rule};
-use crate::plan::{Goal, Outage, Phase, Plan, Step, Undo};
-use crate::planner::{Situation, pooler};
+use crate::model::{Objection, PodName, Rule};
+use crate::plan::{Goal, Phase, Plan, Step, Undo};
+use crate::planner::Situation;
+use crate::planner::configuration::Settings;
+use crate::planner::consumers::{self, NextLog};
+use crate::planner::draft::Draft;
+use crate::planner::pooler::PoolerPause;
 
 /// Whether such a failover manager runs in this database.
 pub(super) fn is_needed(situation: &Situation<'_>) -> bool {
@@ -53,11 +57,23 @@ impl Election {
             to: to.clone(),
             failover: false,
         };
-        let plan = self.parts.begin_plan(planning, goal)?;
+        let mut plan = self.parts.begin_plan(planning, goal)?;
+        let is_deleted = |pod: &PodName| pod == from;
+        let poolers = PoolerPause::for_switchover(situation, from, is_deleted);
+        let settings = Settings::for_switchover(situation, from, to, is_deleted);
+        plan.interim_notes.extend_from_slice(&poolers.notes);
+        settings.announce(&mut plan);
+        plan.caveats
+            .extend(consumers::caveats(situation, from, NextLog::Other));
+        let mut draft = Draft::new(plan);
 
         // Make the manager prefer the candidate, and keep the primary from starting again.
         let mut prepare = phases::rolling_back().with(promotion.before.clone());
         prepare.steps.push(fence::fence_step(situation, from));
+        draft.push(settings.saving(&prepare));
+        draft.require(phases::is_still_safe(to));
+        draft.extend([prepare.with(poolers.prepare()), prepare]);
+        draft.push(Phase::of(poolers.pause()).pausing_writes());
 
         // Stop the primary, and wait for the election.
         let stop = Step {
@@ -67,8 +83,7 @@ impl Election {
             },
             ..fence::delete_pod(situation, &self.primary.pod)
         };
-        let mut pause = Phase::of([stop]);
-        pause.outage = Some(Outage::Down);
+        let mut pause = Phase::of([stop]).pausing_writes();
         pause.steps.extend(promotion.promote.clone());
         let risk = format!(
             "the failover manager may be promoting another member, and {from} would start as a \
@@ -85,15 +100,17 @@ impl Election {
             false,
         ));
         pause.steps.extend(details.await_writes.clone());
+        pause.steps.extend(poolers.resume());
+        draft.push(pause);
 
         // Wait until all members follow the new primary.
         let mut attach = Phase::of(promotion.after.clone());
         attach.steps.extend(clients.steps.clone());
         attach.steps.extend(details.await_rejoin.clone());
         attach.steps.extend(clients.write_test(planning, candidate));
-
-        let plan = phases::keeping_source(plan.with_phases([prepare, pause, attach]));
-        let plan = pooler::around_switchover(situation, from, plan);
-        Ok(phases::rechecking(plan, to))
+        attach.steps.extend(poolers.verify());
+        draft.push(attach);
+        draft.extend(settings.finishing());
+        Ok(draft.finish())
     }
 }

@@ -15,9 +15,13 @@ use crate::engine::{ExchangeDetails, MemberServer, PromotionRequest, Takeover};
 use crate::model::{Objection, PodName, Rule, UpdateStrategy};
 use crate::phrase::text;
 use crate::plan::{
-    AppliedWhen, Check, Effect, Goal, MemberIs, ObjectRef, Outage, Phase, Plan, PodIs, SafeTo,
-    SetHas, Step, Undo, UndoRules, VolumeIs, When,
+    AppliedWhen, Check, Goal, MemberIs, ObjectRef, Pause, Phase, Plan, PodIs, Returns, SafeTo,
+    SetHas, Step, StoppedMember, Undo, UndoRules, VolumeIs, When,
 };
+use crate::planner::configuration::Settings;
+use crate::planner::consumers::{self, NextLog};
+use crate::planner::downtime::{self, Downtime, Start, Work};
+use crate::planner::draft::Draft;
 use crate::planner::{START_TIMEOUT, Situation, commits, early_route, hold, pooler};
 
 /// See [`Method::Exchange`](super::Method::Exchange).
@@ -107,14 +111,20 @@ impl<'a> Exchange<'a> {
         plan.interim_notes.insert(0, volumes.note());
         plan.notes.extend(volumes.lasting_notes(situation));
         plan.summary.clients += &early_route::estimate(situation, from);
+        plan.caveats
+            .extend(consumers::caveats(situation, to, NextLog::Other));
+
+        let stopped = StoppedMember {
+            is_working: true,
+            ..downtime::stopped(situation, from, Returns::Exchanged)
+        };
+        let mut downtime = Downtime::together_with(situation, stopped, &[to]);
+        downtime.settings = Settings::for_exchange(situation, from, to, volumes.delay.is_none());
 
         // Prepare the data of both members for its next role, while the primary accepts writes.
         // Until the promotion, a run that stops is undone.
         let mut unpromoted = phases::rolling_back().holding([only_primaries([from])]);
-        let paused = Phase {
-            outage: Some(Outage::Down),
-            ..unpromoted.clone()
-        };
+        let paused = unpromoted.clone().pausing_writes();
         unpromoted
             .holds_after_resume
             .push(Check::Safe(SafeTo::ContinuePromotion(to.clone())));
@@ -175,42 +185,45 @@ impl<'a> Exchange<'a> {
 
         // Promote the data of the candidate in its own pod, where no client finds it. This is the
         // point of no return.
-        let mut promote = Phase {
-            holds: vec![only_primaries([from, to])],
-            undo: promotion_undo(from, &details.takeover),
-            ..paused.with(as_long_as(&[candidate_runs], promotion.promote.clone()))
-        };
-        for step in &mut promote.steps {
+        let way_back = format!("promote {to} again to switch back");
+        let mut steps = as_long_as(
+            &[candidate_runs],
+            phases::explained(&promotion.promote, &way_back),
+        );
+        for step in &mut steps {
             step.requires
                 .push(Check::Member(from.clone(), is_down.clone()));
         }
-        phases::explain_point_of_no_return(
-            &mut promote,
-            &format!("promote {to} again to switch back"),
-        );
+        let promote = Phase {
+            holds: vec![only_primaries([from, to])],
+            undo: promotion_undo(from, &details.takeover),
+            ..paused.with(steps)
+        };
 
-        // Stop the candidate, and start the primary with its volumes. Writes resume after this.
-        let mut take_over = take_over(
+        // Stop the candidate, and start the primary with its volumes. For clients, the pause ends
+        // when their Services have the new pod.
+        let take_over = take_over(
             situation,
+            &downtime,
             volumes,
             Some(&primary.pod),
             &candidate.pod,
-            &details.takeover,
         );
-
-        take_over.steps.extend(clients.after_restart.clone());
-        // For clients, the pause ends only when their Services have the new pod.
-        if let Some(last) = take_over.steps.last_mut() {
-            last.ensures.extend(endpoints_restored(situation, from));
-            last.timeout = last.timeout.max(START_TIMEOUT);
-        }
+        let start = Start {
+            is_reached: endpoints_restored(situation, from),
+            ..start(parts, &details.takeover)
+        };
 
         // Give the candidate the volumes of the old primary. The step does not wait for its pod: a
         // replica may only become ready through the later steps of the engine.
-        let mut rebind = volumes.rebind(to, volumes.delay.is_some());
-        rebind.timeout = START_TIMEOUT;
-        let mut attach = Promoted::new(from, [to], &[]).phase([hold::release(to)]);
-        attach.steps.extend(promotion.after.clone());
+        let rebind = Phase::of([Step {
+            timeout: START_TIMEOUT,
+            ..volumes.rebind(to, volumes.delay.is_some())
+        }]);
+        let promoted = Promoted::new(from, [to], &[]);
+        let mut release = promoted.phase([hold::release(to)]);
+        release.pause = Some(Pause::Member);
+        let mut attach = promoted.phase(promotion.after.clone());
         let mut steps_until_commits = attach.steps.len();
 
         // Make the candidate a replica, if a node can run it with these volumes.
@@ -234,36 +247,32 @@ impl<'a> Exchange<'a> {
         }
 
         // If writes need replicas, the pause lasts until enough of them are back.
-        let mut reconnect = attach.with([]);
         if let Some(committing) = commits::check_after_restart(situation, from) {
             if commits::depend_on(situation, from, to) {
                 steps_until_commits = attach.steps.len();
             }
-            reconnect
+            release = release.delaying_commits();
+            release
                 .steps
                 .extend(attach.steps.drain(..steps_until_commits));
-            reconnect.outage = Some(Outage::CommitsWait);
-            if let Some(last) = reconnect.steps.last_mut() {
+            if let Some(last) = release.steps.last_mut() {
                 last.ensures.push(committing);
             }
             plan.summary.clients += ", and its replicas are back";
         }
         attach.steps.extend(clients.write_test(planning, primary));
 
-        let plan = plan.with_phases([
-            prepare,
-            hold_both,
-            stop_writes,
-            stop_primary,
-            next_pod,
-            promote,
-            take_over,
-            Phase::of([rebind]),
-            reconnect,
-            attach,
-        ]);
-        let plan = pooler::around_switchover(situation, from, phases::keeping_source(plan));
-        Ok(phases::rechecking(plan, to))
+        let work = Work {
+            rules: unpromoted,
+            requires: phases::is_still_safe(to),
+            before_stop: vec![prepare, hold_both],
+            stop: vec![stop_writes, stop_primary],
+            while_down: vec![next_pod, promote, take_over],
+            start: Some(start),
+            afterwards: vec![rebind, release, attach],
+            ..Work::default()
+        };
+        Ok(downtime.plan(Draft::new(plan), work))
     }
 }
 
@@ -304,14 +313,14 @@ pub(super) fn promotion_undo(primary: &PodName, takeover: &Takeover) -> UndoRule
     }
 }
 
-/// The phase from the point of no return until the primary accepts writes with the volumes of the
-/// candidate. `primary_pod` is the pod that ran the old primary, if there still was one.
+/// The phase from the point of no return until the primary has the volumes of the candidate.
+/// `primary_pod` is the pod that ran the old primary, if there still was one.
 pub(super) fn take_over(
     situation: &Situation<'_>,
+    downtime: &Downtime<'_>,
     volumes: &VolumeExchange<'_>,
     primary_pod: Option<&ObjectRef>,
     candidate_pod: &ObjectRef,
-    takeover: &Takeover,
 ) -> Phase {
     let primary = &volumes.primary;
     let candidate = &PodName(candidate_pod.name.clone());
@@ -330,23 +339,37 @@ pub(super) fn take_over(
     stop_candidate.ensures.extend(primary_stopped);
     stop_candidate.timeout = stop_candidate.timeout.max(START_TIMEOUT);
 
-    let is_ready =
-        [MemberIs::NotFailing, MemberIs::Ready].map(|is| Check::Member(primary.clone(), is));
-    let mut start = hold::start(primary, is_ready.to_vec());
-    start.ensures.extend(takeover.started_when.clone());
-
-    let mut phase = Phase::of([stop_candidate, volumes.rebind(primary, false), start]);
-    phase.steps.extend(takeover.enable_writes.clone());
-    phase.outage = Some(Outage::Down);
-
-    phase.holds.push(only_primaries([primary, candidate]));
-    phase.undo.way_back = way_back(situation, volumes, primary_pod, candidate_pod);
+    let mut phase = Phase::of([stop_candidate, volumes.rebind(primary, false)])
+        .holding([only_primaries([primary, candidate])])
+        .pausing_writes();
+    phase.undo.way_back = way_back(situation, downtime, volumes, primary_pod, candidate_pod);
     phase
+}
+
+/// The start of the primary with the volumes of the candidate.
+pub(super) fn start<Details>(parts: &PlanParts<Details>, takeover: &Takeover) -> Start {
+    let PlanParts {
+        from, to, clients, ..
+    } = parts;
+    let rules = Phase::default()
+        .holding([only_primaries([from, to])])
+        .pausing_writes();
+    let is_ready = vec![Check::Member(from.clone(), MemberIs::Ready)];
+    Start {
+        is_intact: takeover.started_when.clone(),
+        enable_writes: [
+            takeover.enable_writes.clone(),
+            clients.after_restart.clone(),
+        ]
+        .concat(),
+        ..Start::new(rules, hold::start(from, Vec::new()), is_ready)
+    }
 }
 
 /// The steps that start the primary with its own volumes after the point of no return.
 fn way_back(
     situation: &Situation<'_>,
+    downtime: &Downtime<'_>,
     volumes: &VolumeExchange<'_>,
     primary_pod: Option<&ObjectRef>,
     candidate_pod: &ObjectRef,
@@ -356,10 +379,7 @@ fn way_back(
 
     // An undo that is refused at its first step leaves `resume` possible.
     let description = format!("make sure that {primary} can start with its own volumes");
-    let undo = Undo::NotNeeded {
-        why: "it changes nothing".to_owned(),
-    };
-    let mut check = Step::idempotent(Effect::Wait { description }, undo, START_TIMEOUT);
+    let mut check = Step::wait(description, Vec::new(), START_TIMEOUT);
     check.requires.push(only_primaries([primary, candidate]));
     check
         .requires
@@ -374,14 +394,18 @@ fn way_back(
         when: When::UnlessApplied,
         ..fence::delete_pod(situation, candidate_pod)
     };
-    vec![
-        check,
+    let mut steps = vec![check];
+    if let Ok(route) = &downtime.route {
+        steps.push(early_route::cancel(situation, route));
+    }
+    steps.extend([
         stop_candidate,
         volumes.give_back(primary),
         hold::start(primary, Vec::new()),
         volumes.give_back(candidate),
         hold::release(candidate),
-    ]
+    ]);
+    steps
 }
 
 /// Whether the controller creates the pod of a member whatever the state of the others is. Older

@@ -7,8 +7,11 @@ use super::{Planning, candidates, fence, loss, pod_fence, role_reset};
 use crate::engine::{FailedPrimary, FailoverDetails, PromotionRequest, Redirect, Rejoin};
 use crate::model::{Objection, PodName};
 use crate::phrase::{Text, text};
-use crate::plan::{Check, Goal, OnFailure, OnInterruption, Phase, Plan, RolesHave, Step};
-use crate::planner::{Situation, commits};
+use crate::plan::{
+    Check, Goal, OnFailure, OnInterruption, Pause, Phase, Plan, RolesHave, Step, UndoRules,
+};
+use crate::planner::draft::Draft;
+use crate::planner::{Situation, commits, configuration};
 
 /// Why the promotion of a failover cannot be undone.
 pub(super) const NO_RETURN: &str = "the old primary can only return as a replica";
@@ -98,8 +101,14 @@ impl Failover {
         };
         let mut plan = parts.begin_plan(planning, goal)?;
         let measurement = loss::announce(planning, &mut plan, failed, unreplicated)?;
+        plan.caveats
+            .extend(configuration::failover_caveat(situation, to));
+        let mut draft = Draft::new(plan);
+        draft.guard_undo(undo_guard(parts));
+        phases::rely_on_source(&mut draft, to, promotion.keeps_data.as_ref());
 
         let is_final = phases::has_point_of_no_return(&promotion.promote);
+        let pause = is_final.then_some(Pause::Writes);
         let (early_redirect, late_redirect) = phases::split_redirect(clients, *redirect);
         let redirecting = |rules: &Phase, steps: Vec<Step>| Phase {
             undo: phases::redirect_undo(situation, &steps, from, candidate),
@@ -108,38 +117,47 @@ impl Failover {
 
         // Prepare the candidate.
         let mut rules = unfenced_rules(to);
-        let mut phases = vec![rules.with(promotion.before.clone())];
+        draft.require(phases::is_still_safe(to));
+        draft.push(rules.with(promotion.before.clone()));
 
         // Fence the failed primary. If only its failover manager can make it a replica, its pod
         // must stay for now: a new one would still start as the primary.
         if !matches!(rejoin, Some(Rejoin::ByFailoverManager(_))) {
-            phases.push(redirecting(&rules, clients.before_fencing.clone()));
-            let fencing = fence::failover_phases(planning, &rules, failed, unreplicated);
+            draft.push(redirecting(&rules, clients.before_fencing.clone()));
+            let fencing = fence::failover_phases(planning, &rules, failed, unreplicated, pause);
             if !fencing.is_empty() {
                 rules.on_interruption = OnInterruption::Resume;
+                rules.pause = pause;
             }
-            phases.extend(fencing);
+            draft.extend(fencing);
         }
 
         // Measure the data loss on another node, if that was not possible in advance.
         let failed_after_measurement = loss::after_measurement(failed, &measurement);
-        phases.push(Phase {
+        draft.push(Phase {
             on_failure: OnFailure::RollBack,
             ..rules.with(measurement)
         });
 
         // Promote the candidate, and redirect the clients before or after that.
-        phases.push(rules.with(promotion.fence.clone()));
-        phases.push(redirecting(&rules, early_redirect));
-        let mut promote = rules.with(promotion.promote.clone());
-        fence::require_before_promotion(situation, &mut promote, failed, siblings);
-        phases::explain_point_of_no_return(&mut promote, NO_RETURN);
+        draft.push(rules.with(promotion.fence.clone()));
+        draft.push(redirecting(&rules, early_redirect));
+        draft.require(fence::promotion_preconditions(
+            situation,
+            failed,
+            siblings.clone(),
+        ));
+        let mut promote = rules.with(phases::explained(&promotion.promote, NO_RETURN));
+        promote.pause = pause;
         // Under a failover manager, the failed primary keeps its volumes. It may return and accept
         // writes at any time.
         promote.must_be_watched = is_final && situation.topology.has_failover_manager();
-        phases.push(promote);
+        draft.push(promote);
         let promoted = Promoted::new(to, [from], &promotion.promote);
-        phases.push(promoted.redirecting(late_redirect));
+        draft.push(Phase {
+            pause,
+            ..promoted.redirecting(late_redirect)
+        });
 
         // Attach the other members.
         let mut attach = Vec::new();
@@ -152,22 +170,24 @@ impl Failover {
             );
         }
         attach.extend(promotion.after.clone());
-        phases.push(Phase {
-            outage: commits::outage_after_failover(situation, to, siblings),
-            ..promoted.phase(attach)
-        });
-        phases::await_failover_manager(&mut phases, clients);
-        phases.push(promoted.phase(clients.write_test(planning, candidate)));
+        let mut attach = promoted.phase(attach);
+        if commits::wait_after_failover(situation, to, siblings) {
+            attach = attach.delaying_commits();
+        }
+        draft.push(attach);
+        draft.ensure(clients.awaited.clone(), fence::REQUEST_TIMEOUT);
+        draft.push(promoted.phase(clients.write_test(planning, candidate)));
 
         // Let the failed primary rejoin as a replica, if it can start. Otherwise a repair or a
         // rebuild brings it back later.
         let failed = &failed_after_measurement;
+        let plan = &mut draft.plan;
         match fence::can_start(situation, failed) {
             Ok(()) => {
                 plan.interim_notes
                     .extend(pod_fence::notes(situation, failed));
                 let steps = fence::rejoin(situation, failed, rejoin.as_ref());
-                phases.push(promoted.concluding(steps));
+                draft.push(promoted.concluding(steps));
             }
             Err(why) => {
                 plan.left_down.push(fence::left_down(situation, failed));
@@ -180,15 +200,14 @@ impl Failover {
                 }
             }
         }
-        phases.push(promoted.redirecting(clients.repeated_steps()));
-        phases.push(promoted.concluding(verify.clone()));
+        draft.push(promoted.redirecting(clients.repeated_steps()));
+        draft.push(promoted.concluding(verify.clone()));
 
-        guard_undo(&mut phases, parts);
+        let mut plan = draft.finish();
         plan.interim_notes.extend(ordered_ready_note(situation, to));
         plan.interim_notes
             .extend(loss::alternatives(situation, failed, to, unreplicated));
-        let plan = phases::keeping_source(plan.with_phases(phases));
-        Ok(phases::rechecking(plan, to))
+        Ok(plan)
     }
 }
 
@@ -201,14 +220,14 @@ pub(super) fn unfenced_rules(to: &PodName) -> Phase {
     }
 }
 
-/// See [`phases::guard_undo`].
-pub(super) fn guard_undo<Details>(phases: &mut [Phase], parts: &PlanParts<Details>) {
+/// See [`phases::undo_guard`].
+pub(super) fn undo_guard<Details>(parts: &PlanParts<Details>) -> UndoRules {
     let is_final = phases::has_point_of_no_return(&parts.promotion.promote);
     let roles = Check::Roles(RolesHave::NoPrimaryExcept {
         pods: vec![parts.from.clone()],
         unless_managed: true,
     });
-    phases::guard_undo(phases, &parts.from, &parts.to, is_final.then_some(roles));
+    phases::undo_guard(&parts.from, &parts.to, is_final.then_some(roles))
 }
 
 /// A note if the new primary would not be recreated while other members are down.

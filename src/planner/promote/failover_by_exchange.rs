@@ -9,10 +9,14 @@ use super::{Planning, Promote, candidates, exchange, failover, fence, loss};
 use crate::engine::{FailedPrimary, FailoverByExchangeDetails, MemberServer, PromotionRequest};
 use crate::model::{Objection, Uid};
 use crate::plan::{
-    AppliedWhen, Check, Effect, Goal, ObjectRef, OnFailure, OnInterruption, Phase, Plan, PodIs,
-    Step,
+    AppliedWhen, Check, Effect, Goal, ObjectRef, Omission, OnFailure, OnInterruption, Pause, Phase,
+    Plan, PodIs, Returns, Step, StoppedMember,
 };
-use crate::planner::{Situation, commits, configuration, hold};
+use crate::planner::configuration::Settings;
+use crate::planner::consumers::{self, NextLog};
+use crate::planner::downtime::{self, Downtime, Work};
+use crate::planner::draft::Draft;
+use crate::planner::{Situation, commits, hold};
 
 /// See [`Method::FailoverByExchange`](super::Method::FailoverByExchange).
 pub struct FailoverByExchange<'a> {
@@ -85,49 +89,69 @@ impl<'a> FailoverByExchange<'a> {
                 .extend(loss::alternatives(situation, failed, to, unreplicated));
         }
 
-        // Prepare the data of the candidate.
-        let mut rules = failover::unfenced_rules(to);
-        let mut phases = vec![rules.with(promotion.before.clone())];
+        plan.caveats
+            .extend(consumers::caveats(situation, to, NextLog::Other));
+        plan.left_down
+            .push(volumes.fenced_candidate(situation, failed.lost_node()));
 
-        // Fence the failed primary.
-        let fencing = fence::failover_phases(planning, &rules, failed, unreplicated);
+        let primary = future_server(situation, failed);
+        let stopped = StoppedMember {
+            is_primary: true,
+            is_working: false,
+            ..downtime::stopped(situation, from, Returns::Exchanged)
+        };
+        let commits_wait = commits::wait_after_failover(situation, to, siblings);
+        let mut downtime = Downtime::together_with(situation, stopped, &[to]);
+        downtime.settings =
+            Settings::for_failover_by_exchange(situation, &primary, to, commits_wait);
+        if commits_wait {
+            downtime.route = Err(Omission::WritesWait);
+        }
+
+        // Prepare the data of the candidate, and fence the failed primary.
+        let unfenced = failover::unfenced_rules(to);
+        let prepare = unfenced.with(promotion.before.clone());
+        let pause = Some(Pause::Writes);
+        let fencing = fence::failover_phases(planning, &unfenced, failed, unreplicated, pause);
+        let mut rules = unfenced.clone();
         if !fencing.is_empty() {
             rules.on_interruption = OnInterruption::Resume;
+            rules.pause = pause;
         }
-        phases.extend(fencing);
 
         // Measure the data loss on another node, if that was not possible in advance.
-        phases.push(Phase {
+        let measure = Phase {
             on_failure: OnFailure::RollBack,
             ..rules.with(measurement)
-        });
+        };
 
         // Keep the candidate from starting again with its volumes, and promote its data. This is
         // the point of no return.
-        phases.push(rules.with(promotion.fence.clone()));
         let candidate_runs = [Check::Pod(candidate.pod.clone(), PodIs::Kept)];
-        phases.push(rules.with(exchange::as_long_as(
+        let mut hold_candidate = rules.with(promotion.fence.clone());
+        hold_candidate.steps.extend(exchange::as_long_as(
             &candidate_runs,
             vec![hold::hold(to, Vec::new())],
-        )));
-        let mut promote = rules.with(exchange::as_long_as(
-            &candidate_runs,
-            promotion.promote.clone(),
         ));
-        promote.undo = exchange::promotion_undo(from, takeover);
-        fence::require_before_promotion(situation, &mut promote, failed, siblings);
-        phases::explain_point_of_no_return(&mut promote, failover::NO_RETURN);
-        phases.push(promote);
+        let steps = phases::explained(&promotion.promote, failover::NO_RETURN);
+        let mut steps = exchange::as_long_as(&candidate_runs, steps);
+        if let Some(first) = steps.first_mut() {
+            first.requires.extend(fence::promotion_preconditions(
+                situation,
+                failed,
+                siblings.clone(),
+            ));
+        }
+        let promote = Phase {
+            pause,
+            undo: exchange::promotion_undo(from, takeover),
+            ..rules.with(steps)
+        };
 
         // Stop the candidate, and start the primary with its volumes.
         let old_pod = fence::scheduled_pod(situation, failed);
-        let mut take_over = exchange::take_over(
-            situation,
-            volumes,
-            old_pod.as_ref(),
-            &candidate.pod,
-            takeover,
-        );
+        let start = exchange::start(parts, takeover);
+        let mut free_name = start.rules.clone();
         if let Some(pod) = &old_pod {
             // The next pod needs the name, and a node that is off never confirms the deletion.
             // https://kubernetes.io/docs/tasks/run-application/force-delete-stateful-set-pod/
@@ -139,31 +163,40 @@ impl<'a> FailoverByExchange<'a> {
                 applied_when: AppliedWhen::Observed(Check::Pod(pod.clone(), PodIs::Deleted)),
                 ..fence::delete_pod(situation, pod)
             };
-            take_over.steps.insert(0, force);
+            free_name.steps.push(force);
         }
-        take_over.steps.extend(clients.after_restart.clone());
-        phases.push(take_over);
+        let take_over = exchange::take_over(
+            situation,
+            &downtime,
+            volumes,
+            old_pod.as_ref(),
+            &candidate.pod,
+        );
 
         // Give the candidate the old volumes, fenced, and let the other replicas follow.
         let promoted = Promoted::new(from, [to], &[]);
-        let mut attach = promoted.phase([volumes.rebind(to, true), hold::release(to)]);
-        attach.steps.extend(promotion.after.clone());
-        attach.outage = commits::outage_after_failover(situation, to, siblings);
-        attach
-            .steps
-            .extend(clients.write_test(planning, &future_server(situation, failed)));
-        phases.push(attach);
-        phases.push(promoted.concluding(verify.clone()));
-        plan.left_down
-            .push(volumes.fenced_candidate(situation, failed.lost_node()));
+        let mut release = promoted.phase([volumes.rebind(to, true), hold::release(to)]);
+        release.pause = Some(Pause::Member);
+        let mut attach = promoted.phase(promotion.after.clone());
+        attach.steps.extend(clients.write_test(planning, &primary));
+        if commits_wait {
+            release = release.delaying_commits();
+            attach = attach.delaying_commits();
+        }
 
-        failover::guard_undo(&mut phases, parts);
-        let plan = phases::keeping_source(plan.with_phases(phases));
-        let plan = phases::rechecking(plan, to);
-        let primary = future_server(situation, failed);
-        Ok(configuration::around_failover_by_exchange(
-            situation, &primary, to, plan,
-        ))
+        let work = Work {
+            rules: unfenced,
+            requires: phases::is_still_safe(to),
+            before_stop: vec![prepare],
+            stop: fencing,
+            while_down: vec![measure, hold_candidate, promote, free_name, take_over],
+            start: Some(start),
+            afterwards: vec![release, attach, promoted.concluding(verify.clone())],
+            ..Work::default()
+        };
+        let mut draft = Draft::new(plan);
+        draft.guard_undo(failover::undo_guard(parts));
+        Ok(downtime.plan(draft, work))
     }
 }
 

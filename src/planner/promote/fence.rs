@@ -8,7 +8,7 @@ use crate::model::{Known, NodeName, Objection, PodManagement, PodName, Resource,
 use crate::phrase::{kubectl, text};
 use crate::plan::{
     AppliedWhen, BoundVolume, Check, DownMember, Effect, HelperVolumes, MemberIs, ObjectRef,
-    OnFailure, Phase, PodIs, SafeTo, SetHas, Step, Timeout, Undo, When,
+    OnFailure, Pause, Phase, PodIs, SafeTo, SetHas, Step, Timeout, Undo, When,
 };
 use crate::planner::migrate::check_other_copies;
 use crate::planner::{START_TIMEOUT, Situation, access, helper};
@@ -118,24 +118,29 @@ pub(super) fn fence(situation: &Situation<'_>, failed: &FailedPrimary) -> Vec<St
 }
 
 /// Like [`fence`], before the promotion of a failover. Each step gets a phase with the `rules`.
+///
+/// The last step begins the `pause`: after it, the failed primary cannot recover by itself.
 pub(super) fn failover_phases(
     planning: &Planning<'_>,
     rules: &Phase,
     failed: &FailedPrimary,
     unreplicated: &Unreplicated,
+    pause: Option<Pause>,
 ) -> Vec<Phase> {
     let situation = planning.situation;
-    let mut phases = Vec::new();
-    if let Some(step) = raise(situation, failed) {
-        phases.push(rules.with([step]));
-    }
-
+    let raise = rules.with(raise(situation, failed));
     let Some(pod) = situation.pod(&failed.pod) else {
-        return phases;
+        if raise.steps.is_empty() {
+            return Vec::new();
+        }
+        return vec![Phase { pause, ..raise }];
     };
     let pod = ObjectRef::of(&pod.meta);
     let mut step = stop(situation, failed, &pod);
-    let mut rules = rules.clone();
+    let mut rules = Phase {
+        pause,
+        ..rules.clone()
+    };
 
     // Until it is stopped, the failed primary may accept writes. So the loss is measured again.
     if planning.request.failover != Some(AcceptedLoss::Any)
@@ -156,8 +161,7 @@ pub(super) fn failover_phases(
         step.undo = Undo::Impossible { why: why.into() };
         rules.undo.risks.push((Rule::StaleData, why.clone()));
     }
-    phases.push(rules.with([step]));
-    phases
+    vec![raise, rules.with([step])]
 }
 
 fn raise(situation: &Situation<'_>, failed: &FailedPrimary) -> Option<Step> {
@@ -238,23 +242,7 @@ pub(super) fn delete_after_failover(
     steps
 }
 
-/// Adds the [`promotion_preconditions`] to the first step of a phase.
-pub(super) fn require_before_promotion(
-    situation: &Situation<'_>,
-    promote: &mut Phase,
-    failed: &FailedPrimary,
-    siblings: &[PodName],
-) {
-    if let Some(first) = promote.steps.first_mut() {
-        first.requires.extend(promotion_preconditions(
-            situation,
-            failed,
-            siblings.to_vec(),
-        ));
-    }
-}
-
-fn promotion_preconditions(
+pub(super) fn promotion_preconditions(
     situation: &Situation<'_>,
     failed: &FailedPrimary,
     siblings: Vec<PodName>,

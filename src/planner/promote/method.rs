@@ -15,8 +15,8 @@ use super::{Planning, Promote, checks, flags, obstacles, parts, refusal};
 use crate::engine::{LeaderTransfer, OldPrimary};
 use crate::model::{Objection, PodName, Rule};
 use crate::phrase::text;
-use crate::plan::{Goal, Plan, RunId, Step};
-use crate::planner::{Refusal, Situation, configuration, consumers, early_route, recover};
+use crate::plan::{Plan, RunId, Step};
+use crate::planner::{Refusal, Situation, recover};
 
 /// A way to give a database another primary, or its only one.
 #[cfg_attr(test, derive(strum::IntoStaticStr, strum::VariantNames))]
@@ -290,14 +290,6 @@ impl<'a> Method<'a> {
         };
 
         let mut plan = planned.map_err(refuse)?;
-        if let Some(from) = self.old_primary() {
-            plan = configuration::around_promotion(situation, from, plan);
-            plan.caveats
-                .extend(consumers::in_promotion(situation, from, &plan.goal));
-        }
-        if let Goal::Exchange { primary, .. } = plan.goal.clone() {
-            plan = early_route::around_start(situation, &primary, plan);
-        }
         plan.accepted.splice(..0, accepted);
         Ok(plan.with_step_timeout(request.step_timeout))
     }

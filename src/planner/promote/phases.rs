@@ -4,10 +4,11 @@ use super::clients::ClientRouting;
 use crate::engine::{MemberServer, Redirect};
 use crate::model::PodName;
 use crate::plan::{
-    AppliedWhen, Check, Effect, EngineCheck, MemberIs, OnFailure, OnInterruption, Phase, Plan,
-    RolesHave, SafeTo, Step, Undo, UndoRules, When,
+    AppliedWhen, Check, Effect, MemberIs, OnFailure, OnInterruption, Phase, RolesHave, SafeTo,
+    Step, Undo, UndoRules, When,
 };
 use crate::planner::Situation;
+use crate::planner::draft::Draft;
 
 /// The rules of steps that are undone at once if the run stops, for whatever reason.
 pub(super) fn rolling_back() -> Phase {
@@ -107,24 +108,16 @@ pub(super) fn has_point_of_no_return(steps: &[Step]) -> bool {
         .any(|step| matches!(step.undo, Undo::PointOfNoReturn { .. }))
 }
 
-/// Replaces the engine's explanation, which is written for a plain switchover.
-pub(super) fn explain_point_of_no_return(promote: &mut Phase, explanation: &str) {
-    for step in &mut promote.steps {
+/// The engine's steps that promote, with the `explanation` of a method for their point of no
+/// return. That of the engine is written for a plain switchover.
+pub(super) fn explained(promote: &[Step], explanation: &str) -> Vec<Step> {
+    let mut steps = promote.to_vec();
+    for step in &mut steps {
         if let Undo::PointOfNoReturn { why, .. } = &mut step.undo {
             *why = explanation.into();
         }
     }
-}
-
-/// Lets the last step wait until a failover manager has redirected the clients.
-pub(super) fn await_failover_manager(phases: &mut [Phase], clients: &ClientRouting) {
-    if let Some(last) = phases
-        .iter_mut()
-        .flat_map(|phase| &mut phase.steps)
-        .next_back()
-    {
-        last.ensures.extend(clients.awaited.clone());
-    }
+    steps
 }
 
 /// The undo of steps that have sent clients to the candidate before its promotion: it ends their
@@ -162,52 +155,28 @@ pub(super) fn redirect_undo(
 
 /// An undo makes the old primary writable, so no other member may have become the primary. `roles`
 /// is `None` if the engine itself hands the role back.
-pub(super) fn guard_undo(phases: &mut [Phase], from: &PodName, to: &PodName, roles: Option<Check>) {
-    let Some(first) = phases.iter_mut().find(|phase| !phase.steps.is_empty()) else {
-        return;
-    };
-    first.undo.defers = Some(to.clone());
-
-    let Some(roles) = roles else { return };
-    first.undo.restores = Some(from.clone());
-    if !first.undo.requires.contains(&roles) {
-        first.undo.requires.push(roles);
+pub(super) fn undo_guard(from: &PodName, to: &PodName, roles: Option<Check>) -> UndoRules {
+    UndoRules {
+        defers: Some(to.clone()),
+        restores: roles.is_some().then(|| from.clone()),
+        requires: Vec::from_iter(roles),
+        ..UndoRules::default()
     }
 }
 
-/// Repeats the checks of the candidate before the first step: the user may have read the plan for a
-/// long time.
-pub(super) fn rechecking(mut plan: Plan, candidate: &PodName) -> Plan {
-    if let Some(first) = plan.steps_mut().next() {
-        first
-            .requires
-            .push(Check::Safe(SafeTo::Promote(candidate.clone())));
-    }
-    plan
+/// Repeats the checks of the candidate: the user may have read the plan for a long time.
+pub(super) fn is_still_safe(candidate: &PodName) -> Vec<Check> {
+    vec![Check::Safe(SafeTo::Promote(candidate.clone()))]
 }
 
 /// A new primary from which other members resync must keep its data and its PVCs. The engine alone
 /// cannot tell its volume from a new one that has had some writes.
-pub(super) fn keeping_source(mut plan: Plan) -> Plan {
-    let checks = source_checks(&plan);
-    for phase in &mut plan.phases {
-        phase.holds.extend(checks.clone());
-    }
-    plan
-}
-
-fn source_checks(plan: &Plan) -> Vec<Check> {
-    for check in plan.steps().flat_map(|step| &step.ensures) {
-        if let Check::Engine(has_data) = check
-            && has_data.code == EngineCheck::HAS_DATA
-        {
-            let suffix = format!("-{}", has_data.param("pod"));
-            let claims = plan
-                .claims
-                .iter()
-                .filter(|claim| claim.name.ends_with(&suffix));
-            return vec![check.clone(), Check::ClaimsKept(claims.cloned().collect())];
-        }
-    }
-    Vec::new()
+pub(super) fn rely_on_source(draft: &mut Draft, source: &PodName, keeps_data: Option<&Check>) {
+    let Some(keeps_data) = keeps_data else {
+        return;
+    };
+    let suffix = format!("-{source}");
+    let mut claims = draft.plan.claims.clone();
+    claims.retain(|claim| claim.name.ends_with(&suffix));
+    draft.rely_on([keeps_data.clone(), Check::ClaimsKept(claims)]);
 }

@@ -6,7 +6,7 @@
 
 use super::checks::check_roles_known;
 use super::clients::{ClientRouting, repair_routing};
-use super::phases::{Promoted, keeping_source, rolling_back};
+use super::phases::{Promoted, rely_on_source, rolling_back};
 use super::{Planning, Promote, fence, loss, member_server, pod_fence, role_reset, volumes};
 use crate::engine::{FailedPrimary, MemberServer, Promotion, RepairDetails, RepairRequest};
 use crate::model::{Objection, PodName, Rule};
@@ -15,6 +15,7 @@ use crate::plan::{
     Check, Effect, Goal, OnFailure, Phase, Plan, RolesHave, Run, SetHas, Step, Summary, Timeout,
     Undo, UndoRules, ask_for_cluster_role,
 };
+use crate::planner::draft::Draft;
 use crate::planner::{Refusal, Situation, access, configuration};
 
 /// Timeout of each step that cleans up after an abandoned run.
@@ -262,7 +263,10 @@ impl Repair {
         } else {
             phases.push(rolling_back().with(test));
         }
-        keeping_source(plan.with_phases(phases))
+        let mut draft = Draft::new(plan);
+        rely_on_source(&mut draft, to, promotion.keeps_data.as_ref());
+        draft.extend(phases);
+        draft.finish()
     }
 }
 
@@ -522,7 +526,7 @@ fn steps_without_engine(
 
     let after = match abandoned {
         Some(run) => revert_preparations(situation, primary, run),
-        None => situation.manager_cleanup(false),
+        None => situation.manager_cleanup(),
     };
     if objections.is_empty() && after.is_empty() {
         return None;

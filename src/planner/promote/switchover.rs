@@ -2,13 +2,18 @@
 
 use super::Planning;
 use super::clients::plan_routing;
+use super::fence::REQUEST_TIMEOUT;
 use super::old_primary::record_safe_restart;
 use super::parts::{PlanParts, ask_engine};
 use super::phases::{self, Promoted, only_primaries};
 use crate::engine::{MemberServer, PromotionRequest, Redirect, SwitchoverDetails};
-use crate::model::Objection;
-use crate::plan::{Check, Effect, Goal, Outage, Phase, Plan, RolesHave, SafeTo};
-use crate::planner::{Situation, pooler};
+use crate::model::{Objection, PodName};
+use crate::plan::{Check, Effect, Goal, Phase, Plan, RolesHave, SafeTo};
+use crate::planner::Situation;
+use crate::planner::configuration::Settings;
+use crate::planner::consumers::{self, NextLog};
+use crate::planner::draft::Draft;
+use crate::planner::pooler::PoolerPause;
 
 /// See [`Method::Switchover`](super::Method::Switchover).
 pub struct Switchover {
@@ -49,7 +54,15 @@ impl Switchover {
             to: to.clone(),
             failover: false,
         };
-        let plan = self.parts.begin_plan(planning, goal)?;
+        let mut plan = self.parts.begin_plan(planning, goal)?;
+        let is_deleted = |pod: &PodName| promotion.deletes_pod(pod);
+        let poolers = PoolerPause::for_switchover(situation, from, is_deleted);
+        let settings = Settings::for_switchover(situation, from, to, is_deleted);
+        plan.interim_notes.extend_from_slice(&poolers.notes);
+        settings.announce(&mut plan);
+        plan.caveats
+            .extend(consumers::caveats(situation, from, NextLog::Other));
+        let mut draft = Draft::new(plan);
 
         // Some engines can hand the role back themselves. Their plans have no point of no return.
         let is_final = phases::has_point_of_no_return(&promotion.promote);
@@ -69,15 +82,24 @@ impl Switchover {
         unpromoted
             .holds_after_resume
             .push(Check::Safe(SafeTo::ContinuePromotion(to.clone())));
-        let mut phases = vec![
-            unpromoted
-                .with(promotion.before.clone())
-                .holding([only_primaries([from])]),
-        ];
+        let prepare = unpromoted.clone().holding([only_primaries([from])]);
+        draft.push(settings.saving(&prepare));
+        phases::rely_on_source(&mut draft, to, promotion.keeps_data.as_ref());
+        draft.require(phases::is_still_safe(to));
+        draft.push(prepare.with(poolers.prepare()));
+
+        // A failover manager keeps a single primary, but does not know of a fence.
+        let roles = Check::Roles(RolesHave::NoPrimaryExcept {
+            pods: vec![from.clone()],
+            unless_managed: !has_fence,
+        });
+        draft.guard_undo(phases::undo_guard(from, to, is_final.then_some(roles)));
+        draft.push(prepare.with(promotion.before.clone()));
 
         // Fence the old primary. Writes pause from here on.
-        let mut paused = unpromoted.holding([only_primaries([from, to])]);
-        paused.outage = Some(Outage::Down);
+        let mut paused = unpromoted
+            .holding([only_primaries([from, to])])
+            .pausing_writes();
         let fence = paused.with(promotion.fence.clone());
 
         // Redirect the clients early if the engine allows it: kube-proxy then applies the change
@@ -99,55 +121,47 @@ impl Switchover {
         };
 
         // Redirect the clients now, if that has not been done. Writes resume after this.
-        let mut redirect_late = promoted.redirecting(late_redirect);
+        let mut redirect_late = promoted.redirecting(late_redirect).pausing_writes();
         redirect_late.is_batch = details.in_one_batch;
-        redirect_late.outage = Some(Outage::Down);
 
-        let mut pause = vec![fence, redirect_early, promote, redirect_late];
-        pause.retain(|phase| !phase.steps.is_empty());
-        if is_final
-            && has_fence
-            && !self.fences_and_promotes_at_once()
-            && let Some(first) = pause.first_mut()
-        {
-            // Before the first step of the pause, only somebody else can have promoted the
-            // candidate. So that step gets a stricter check.
-            let step = first.steps.remove(0);
-            phases.push(Phase {
-                holds: vec![only_primaries([from])],
-                ..first.with([step])
-            });
+        // Before the first step of the pause, only somebody else can have promoted the candidate.
+        // So that step gets a stricter check.
+        let mut is_strict = is_final && has_fence && !self.fences_and_promotes_at_once();
+        draft.push(Phase {
+            is_batch: details.in_one_batch && promotion.fence.is_empty(),
+            ..prepare.with(poolers.pause()).pausing_writes()
+        });
+        for mut phase in [fence, redirect_early, promote, redirect_late] {
+            if is_strict && !phase.steps.is_empty() {
+                let first = phase.steps.remove(0);
+                draft.push(Phase {
+                    holds: prepare.holds.clone(),
+                    ..phase.with([first])
+                });
+                is_strict = false;
+            }
+            draft.push(phase);
         }
-        phases.extend(pause);
+        draft.push(Phase::of(poolers.resume()).pausing_writes());
+        draft.push(Phase::of(poolers.disconnect()));
 
         // Attach the other members. Commits wait until enough synchronous ones are back.
         let steps_until_commits = details.steps_until_commits.min(promotion.after.len());
         let (synchronous, others) = promotion.after.split_at(steps_until_commits);
-        phases.push(Phase {
-            outage: Some(Outage::CommitsWait),
-            ..promoted.phase(synchronous.to_vec())
-        });
-        phases.push(promoted.phase(others.to_vec()));
-        phases::await_failover_manager(&mut phases, clients);
+        draft.push(promoted.phase(synchronous.to_vec()).delaying_commits());
+        draft.push(promoted.phase(others.to_vec()));
+        draft.ensure(clients.awaited.clone(), REQUEST_TIMEOUT);
 
         // Confirm the route, and record the restart for the next switchover.
-        phases.push(promoted.redirecting(clients.repeated_steps()));
+        draft.push(promoted.redirecting(clients.repeated_steps()));
         let mut last_steps = Vec::from_iter(clients.write_test(planning, candidate));
         if details.records_safe_restart {
             last_steps.push(record_safe_restart(situation, from));
         }
-        phases.push(promoted.phase(last_steps));
-
-        // A failover manager keeps a single primary, but does not know of a fence.
-        let roles = Check::Roles(RolesHave::NoPrimaryExcept {
-            pods: vec![from.clone()],
-            unless_managed: !has_fence,
-        });
-        phases::guard_undo(&mut phases, from, to, is_final.then_some(roles));
-
-        let plan = phases::keeping_source(plan.with_phases(phases));
-        let plan = pooler::around_switchover(situation, from, plan);
-        Ok(phases::rechecking(plan, to))
+        draft.push(promoted.phase(last_steps));
+        draft.push(Phase::of(poolers.verify()));
+        draft.extend(settings.finishing());
+        Ok(draft.finish())
     }
 
     /// Whether one effect stops the old primary and promotes the candidate.

@@ -5,8 +5,9 @@ use super::{Planning, Promote, candidates, checks, member_server, phases};
 use crate::engine::{self, LeaderTransfer, Leadership, TransferRequest};
 use crate::model::{Objection, PodName, Rule};
 use crate::phrase::{list, text};
-use crate::plan::{Check, Goal, Outage, Phase, Plan, Step, Summary, Timeout, Undo};
+use crate::plan::{Check, Goal, Phase, Plan, Step, Summary, Timeout, Undo};
 use crate::planner::Situation;
+use crate::planner::draft::Draft;
 
 /// Timeout of an election.
 const TIMEOUT: Timeout = Timeout::seconds(60);
@@ -57,8 +58,14 @@ impl Transfer {
             to: to.clone(),
             failover: false,
         };
-        let plan = hand_over(planning, goal, steps, Leadership::Leads.check(to.as_str()));
-        Ok(phases::rechecking(plan, to))
+        let is_done = Leadership::Leads.check(to.as_str());
+        Ok(hand_over(
+            planning,
+            goal,
+            steps,
+            phases::is_still_safe(to),
+            is_done,
+        ))
     }
 }
 
@@ -99,16 +106,9 @@ impl StepDown {
             .map_err(|objection| vec![objection])?;
 
         let goal = Goal::StepDown { pod: from.clone() };
-        let mut plan = hand_over(
-            planning,
-            goal,
-            transfer,
-            Leadership::IsLed.check(from.as_str()),
-        );
-        if let Some(first) = plan.steps_mut().next() {
-            first.requires.push(Leadership::Leads.check(from.as_str()));
-        }
-        Ok(plan)
+        let still_leads = vec![Leadership::Leads.check(from.as_str())];
+        let is_done = Leadership::IsLed.check(from.as_str());
+        Ok(hand_over(planning, goal, transfer, still_leads, is_done))
     }
 }
 
@@ -118,16 +118,14 @@ pub(super) fn plan_lead_shards(planning: &Planning<'_>, to: &PodName, step: &Ste
         summary: Summary::lossless("writes to these shards fail for about a second"),
         ..planning.empty_plan(Goal::LeadShards { pod: to.clone() })
     };
-    plan.with_phases([Phase {
-        outage: Some(Outage::Down),
-        ..Phase::of([step.clone()])
-    }])
+    plan.with_phases([Phase::of([step.clone()]).pausing_writes()])
 }
 
 fn hand_over(
     planning: &Planning<'_>,
     goal: Goal,
     transfer: engine::Transfer,
+    requires: Vec<Check>,
     is_done: Check,
 ) -> Plan {
     let undo = Undo::NotNeeded {
@@ -138,17 +136,17 @@ fn hand_over(
     // Nothing is left to finish after a stop, and a later attempt needs new checks.
     let rules = phases::rolling_back();
     let prepare = rules.with(transfer.before);
-    let elect = Phase {
-        outage: Some(Outage::Down),
-        ..rules.with([step])
-    };
+    let elect = rules.with([step]).pausing_writes();
 
     let plan = Plan {
         summary: Summary::lossless(transfer.clients),
         notes: transfer.notes,
         ..planning.empty_plan(goal)
     };
-    plan.with_phases([prepare, elect])
+    let mut draft = Draft::new(plan);
+    draft.require(requires);
+    draft.extend([prepare, elect]);
+    draft.finish()
 }
 
 /// The only leader, or the reason against any transfer.

@@ -4,41 +4,14 @@ use jiff::Timestamp;
 
 use super::Restart;
 use crate::analyze::facts::{PodState, Row};
-use crate::engine::Maintenance;
 use crate::model::{Known, PodManagement, PodName, Role, Verdict};
 use crate::plan::{
-    AppliedWhen, Check, Effect, Goal, MemberIs, ObjectRef, OnFailure, Phase, Plan, PlannedState,
-    PodIs, RolesHave, RunId, SafeTo, SetHas, Step, Timeout, Undo, When,
+    Check, DowntimeStage, Effect, Goal, MemberIs, ObjectRef, OnFailure, Phase, Plan, PodIs,
+    Returns, RolesHave, RunId, SetHas, Step, StoppedMember, Timeout, Undo,
 };
-use crate::planner::consumers::{self, NextLog};
-use crate::planner::promote::member_server;
-use crate::planner::{
-    START_SECONDS, Situation, checks, configuration, early_route, hold, pooler, reconnect,
-};
-
-/// The timeout for a member to become safe to restart.
-const SAFE_TIMEOUT: Timeout = Timeout::seconds(300);
-
-/// The engine's step that takes a member out of service.
-fn drain(situation: &Situation<'_>, row: &Row) -> Option<Step> {
-    let role = row.role.value()?;
-    if *role == Role::Detached || row.state != PodState::Ready {
-        return None;
-    }
-    let server = member_server(situation, &row.pod).ok()?;
-    situation.with_answers(|answers| (situation.engine.restart.drain)(answers, &server))
-}
-
-/// The engine's steps around the restart. A member that is not ready needs none: the cluster works
-/// without it already.
-pub(in crate::planner) fn maintenance(situation: &Situation<'_>, row: &Row) -> Maintenance {
-    if row.state != PodState::Ready {
-        return Maintenance::default();
-    }
-    situation.with_answers(|answers| {
-        (situation.engine.restart.maintenance)(answers, &situation.maintenance_request(&row.pod))
-    })
-}
+use crate::planner::downtime::{self, Downtime, SAFE_TIMEOUT, Start};
+use crate::planner::draft::Draft;
+use crate::planner::{START_SECONDS, Situation, checks};
 
 /// Plans the restart of a member; `None` if it has no pod.
 pub(super) fn plan(
@@ -50,187 +23,79 @@ pub(super) fn plan(
     now: Timestamp,
 ) -> Option<Plan> {
     let row = situation.row_of(member)?;
-    let is_awaited = !needs_other_repairs(situation, restart, row);
-    let replacement = Replacement {
-        as_primary,
-        is_awaited,
-        safe_to: |pod, state| SafeTo::Restart { pod, state },
+    let returns = if needs_other_repairs(situation, restart, row) {
+        Returns::Later
+    } else {
+        Returns::Unchanged
     };
-
+    let stopped = StoppedMember {
+        is_primary: as_primary,
+        ..downtime::stopped(situation, member, returns)
+    };
+    let goal = Goal::Restart {
+        pod: member.clone(),
+    };
     replace(
         situation,
-        row,
-        &replacement,
-        situation.plan(
-            id,
-            now,
-            Goal::Restart {
-                pod: member.clone(),
-            },
-            Vec::new(),
-        ),
+        stopped,
+        Draft::new(situation.plan(id, now, goal, Vec::new())),
     )
 }
 
-/// How the pod of a member is replaced.
-pub(in crate::planner) struct Replacement {
-    /// Whether the member is the primary then.
-    pub(in crate::planner) as_primary: bool,
-    /// Whether the plan waits until the member is back.
-    pub(in crate::planner) is_awaited: bool,
-    /// The check before the member goes down.
-    pub(in crate::planner) safe_to: fn(ObjectRef, PlannedState) -> SafeTo,
-}
-
-/// Adds the steps that replace the pod of a member to an empty plan; `None` if it has no pod.
+/// Plans the downtime in which only the pod of a member is replaced; `None` if it has no pod.
 pub(in crate::planner) fn replace(
     situation: &Situation<'_>,
-    row: &Row,
-    &Replacement {
-        as_primary,
-        is_awaited,
-        safe_to,
-    }: &Replacement,
-    mut plan: Plan,
+    stopped: StoppedMember,
+    mut draft: Draft,
 ) -> Option<Plan> {
-    let member = &row.pod;
+    let member = &stopped.name;
     let pod = ObjectRef::of(&situation.pod(member)?.meta);
-    let Maintenance {
-        objections: _,
-        early: mut steps,
-        before,
-        rejoined_when,
-        mut after,
-    } = if is_awaited {
-        maintenance(situation, row)
-    } else {
-        // Nothing would revert the engine's settings for a member that stays down.
-        let Maintenance {
-            early, mut before, ..
-        } = maintenance(situation, row);
-        before.retain(|step| matches!(step.undo, Undo::NotNeeded { .. }));
-        Maintenance {
-            early,
-            before,
-            ..Maintenance::default()
+    let is_deleted = vec![Check::Pod(pod.clone(), PodIs::Deleted)];
+    let timeout = Timeout::seconds(situation.pod_stop_seconds() + START_SECONDS);
+    let rules = Phase {
+        on_failure: OnFailure::Close,
+        ..Phase::default()
+    };
+
+    let downtime = Downtime::of(situation, stopped.clone());
+    let mut work = downtime.eviction(&pod, rules.clone(), Vec::new());
+    if stopped.returns == Returns::Later {
+        let description = format!("wait for pod/{member} to be deleted");
+        work.stop
+            .push(rules.with([Step::wait(description, is_deleted, timeout)]));
+        return Some(downtime.plan(draft, work));
+    }
+
+    let description = format!("wait for {member} to be ready and in sync");
+    let wait = Step::wait(description, Vec::new(), timeout);
+    let mut start = Start {
+        is_new: is_deleted,
+        has_rejoined: vec![Check::Member(member.clone(), MemberIs::Rejoined)],
+        ..Start::new(rules, wait, vec![Check::Pod(pod, PodIs::Replaced)])
+    };
+    if stopped.is_primary {
+        // Clients cannot follow if something else has promoted another member meanwhile.
+        if situation.topology.has_manual_roles() && situation.is_primary(member) {
+            start
+                .is_intact
+                .push(Check::Roles(RolesHave::Primary(member.clone())));
         }
-    };
-    steps.extend(before);
-    for step in &mut steps {
-        // The member may never return, and the undo must not block its repair.
-        if let Undo::Reverse(reversal) = &mut step.undo {
-            reversal.ensures = Vec::from_iter(reversal.applied_when.check().cloned());
-        }
-    }
-
-    if !as_primary {
-        steps.extend(drain(situation, row));
-    }
-    let requires = |state| {
-        let state = if as_primary {
-            PlannedState::Primary
-        } else {
-            state
-        };
-        let safe = Check::Safe(safe_to(pod.clone(), state));
-        [
-            Check::Set(SetHas::Replicas(situation.workload.replicas)),
-            safe,
-        ]
-    };
-    if let Some(first) = steps.first_mut() {
-        first.requires.extend(requires(PlannedState::Replica));
-    }
-
-    let mut delete = delete_pod(situation, row, &pod);
-    delete.requires.extend(requires(if steps.is_empty() {
-        PlannedState::Replica
-    } else {
-        PlannedState::Drained
-    }));
-    steps.push(delete);
-
-    let is_back = [
-        Check::Pod(pod.clone(), PodIs::Replaced),
-        Check::Member(member.clone(), MemberIs::Rejoined),
-    ];
-    let (description, mut ensures) = if !is_awaited {
-        (
-            format!("wait for pod/{member} to be deleted"),
-            vec![Check::Pod(pod, PodIs::Deleted)],
-        )
-    } else if let Some(last) = after.last_mut() {
-        // The pod may become ready only after the engine's steps.
-        last.ensures.extend(is_back);
-        (
-            format!("wait for {member} to rejoin"),
-            vec![Check::Pod(pod, PodIs::Deleted)],
-        )
-    } else {
-        (
-            format!("wait for {member} to be ready and in sync"),
-            is_back.to_vec(),
-        )
-    };
-    ensures.extend(rejoined_when);
-
-    let as_primary = as_primary && is_awaited;
-    if as_primary && hold::may_wait_for_lower_ordinal(situation, member, None)
-        || is_awaited && is_behind_outdated_volumes(situation, member)
-    {
-        plan.may_create_pod = Some(member.clone());
-        // No later step creates the pod.
-        ensures.push(Check::Set(SetHas::Pods(vec![member.clone()])));
-    }
-    // Clients cannot follow if something else has promoted another member meanwhile.
-    if as_primary
-        && situation.topology.has_manual_roles()
-        && row.role == Known::Value(Role::Primary)
-    {
-        ensures.push(Check::Roles(RolesHave::Primary(member.clone())));
-    }
-
-    if as_primary {
         for other in &situation.database.rows {
             if other.role == Known::Value(Role::Replica)
                 && checks::has_rejoined(situation, &other.pod) == Verdict::Holds
             {
-                ensures.push(Check::Member(other.pod.clone(), MemberIs::Rejoined));
+                start
+                    .has_rejoined
+                    .push(Check::Member(other.pod.clone(), MemberIs::Rejoined));
             }
         }
     }
+    work.start = Some(start);
 
-    let undo = Undo::NotNeeded {
-        why: "it changes nothing".to_owned(),
-    };
-    let timeout = Timeout::seconds(situation.pod_stop_seconds() + START_SECONDS);
-    let wait = Step {
-        ensures,
-        ..Step::idempotent(Effect::Wait { description }, undo, timeout)
-    };
-    if is_awaited {
-        steps.extend(reconnect::after(situation, member, wait));
-        steps.extend(after);
-        steps.extend(situation.manager_cleanup(true));
-    } else {
-        steps.push(wait);
+    if is_behind_outdated_volumes(situation, member) {
+        draft.plan.may_create_pod = Some(member.clone());
     }
-    plan.caveats
-        .extend(consumers::caveats(situation, member, NextLog::Same));
-
-    let plan = plan.with_phases([Phase {
-        on_failure: OnFailure::Close,
-        ..Phase::of(steps)
-    }]);
-    let mut plan = configuration::around_restart(situation, member, is_awaited, plan);
-    if (as_primary || situation.is_alone()) && situation.is_primary(member) {
-        plan = early_route::around_start(situation, member, plan);
-    }
-    Some(if as_primary {
-        pooler::around_restart(situation, member, plan)
-    } else {
-        plan
-    })
+    Some(downtime.plan(draft, work))
 }
 
 /// The members without a pod for which [`is_behind_outdated_volumes`] holds.
@@ -264,6 +129,7 @@ pub(super) fn plan_creation(
         ..situation.plan(id, now, goal, Vec::new())
     }
     .with_phases([Phase {
+        stage: Some(DowntimeStage::Start),
         on_failure: OnFailure::Close,
         ..Phase::of([wait])
     }])
@@ -277,29 +143,6 @@ fn is_behind_outdated_volumes(situation: &Situation<'_>, member: &PodName) -> bo
     let mut lower =
         (set.first_ordinal..ordinal).filter_map(|one| situation.pod(&set.pod_name(one)));
     lower.any(|pod| set.has_outdated_volumes(pod))
-}
-
-/// Evicts a ready pod, and deletes any other: while a PDB is violated, it by default also refuses
-/// the eviction of pods that are not ready.
-/// <https://kubernetes.io/docs/tasks/run-application/configure-pdb/#unhealthy-pod-eviction-policy>
-fn delete_pod(situation: &Situation<'_>, row: &Row, pod: &ObjectRef) -> Step {
-    let effect = if row.state == PodState::Ready {
-        Effect::Evict { pod: pod.clone() }
-    } else {
-        Effect::DeletePod {
-            pod: pod.clone(),
-            grace_seconds: situation.workload.grace_seconds().max(1),
-        }
-    };
-    let undo = Undo::NotNeeded {
-        why: "the StatefulSet recreates the pod with the same PVCs".to_owned(),
-    };
-    let applied_when = AppliedWhen::Observed(Check::Pod(pod.clone(), PodIs::Terminating));
-    Step {
-        when: When::UnlessApplied,
-        applied_when,
-        ..Step::idempotent(effect, undo, SAFE_TIMEOUT)
-    }
 }
 
 /// Whether another pod that does not run is replaced next. A member may be unable to become ready

@@ -25,7 +25,7 @@ use crate::plan::{ObjectRef, Plan, RestartKind, Revert, RollingRestart, RunId};
 pub use cost::{Cost, cost_of_actions};
 pub(super) use rollout::hold_step;
 pub use rollout::upgrade_notes;
-pub(super) use safety::{check_stop, recheck};
+pub(super) use safety::{check_database, check_next, check_stop};
 
 /// A rolling restart, with the overrides that apply to each of its runs.
 #[derive(Clone, Debug)]

@@ -1,21 +1,21 @@
 //! Reasons not to restart a member now.
 
-use super::{Restart, database_objections, is_primary, member, rollout};
+use super::{Restart, database_objections, member, rollout};
 use crate::analyze::broken_reason;
 use crate::analyze::facts::{PodState, Row};
 use crate::model::{
     Code, Known, Objection, ObjectionKind, PodName, Role, Rule, SyncState, Verdict, Workload,
 };
 use crate::phrase::{kubectl, text};
-use crate::plan::{ObjectRef, PlannedState, RestartKind};
+use crate::plan::RestartKind;
 use crate::planner::Situation;
 use crate::planner::crash_loop::is_server_down;
 use crate::planner::promote::{
     check_template_of_primary, declare_hint, has_template_of_replicas, role_may_change,
     start_script,
 };
-use crate::planner::stop::{Disruption, check_restart, concerns_new_pod, may_stop};
-use crate::planner::{checks, rejected_login};
+use crate::planner::stop::{Disruption, check_restart, may_stop};
+use crate::planner::{checks, downtime, rejected_login};
 
 /// Whether a primary is not the member that templates with fixed roles make the primary.
 pub(super) fn has_moved(situation: &Situation<'_>, primary: &Row) -> bool {
@@ -38,53 +38,28 @@ pub(super) fn works(situation: &Situation<'_>, row: &Row) -> bool {
     row.state == PodState::Ready && !is_outside
 }
 
-/// Runs all checks again, immediately before a member is taken down.
-pub(in crate::planner) fn recheck(
+/// The reasons against continuing a rolling restart with any member.
+pub(in crate::planner) fn check_database(
     situation: &Situation<'_>,
     restart: &Restart,
-    pod: &ObjectRef,
-    state: PlannedState,
 ) -> Vec<Objection> {
-    let is_drained = state == PlannedState::Drained;
-    let is_planned = |row: &&Row| {
-        situation
-            .pod(&row.pod)
-            .is_some_and(|found| found.meta.uid == pod.uid)
-    };
     let mut found = database_objections(situation, restart);
     found.extend(rollout::check_still_held(situation, restart));
-    match situation.database.rows.iter().find(is_planned) {
-        // A drained member serves no clients, and only its restart brings it back.
-        Some(row) if is_drained && row.role == Known::Value(Role::Detached) => {
-            found.extend(
-                check_member(situation, row, false)
-                    .into_iter()
-                    .filter(|objection| concerns_new_pod(objection.rule)),
-            );
-        }
-        Some(row) => {
-            if !is_repair(situation, restart, row) {
-                found.extend(check_members(situation, restart, Some(&row.pod)));
-            }
-            if is_primary(situation, row) && state != PlannedState::Primary {
-                let reason = format!("{} has become the primary", row.pod);
-                let rule = "the plan is for a replica";
-                found.push(Rule::PrimaryKept.permanent(reason).requirement(rule));
-            }
-            // The engine's first step has changed the settings that its objections are about.
-            let own = check_member(situation, row, false).into_iter();
-            found.extend(own.filter(|objection| !is_drained || objection.rule != Rule::Allocation));
-        }
-        None => found.push(
-            Rule::Changed
-                .permanent(format!(
-                    "pod/{} was deleted by another user or controller",
-                    pod.name
-                ))
-                .requirement("only the planned pod is restarted"),
-        ),
+    found
+}
+
+/// The reasons against continuing it with this member.
+pub(in crate::planner) fn check_next(
+    situation: &Situation<'_>,
+    restart: &Restart,
+    row: &Row,
+) -> Vec<Objection> {
+    let mut found = Vec::new();
+    if !is_repair(situation, restart, row) {
+        found.extend(check_members(situation, restart, Some(&row.pod)));
     }
-    restart.overrides.remaining(found)
+    found.extend(check_member(situation, row, false));
+    found
 }
 
 /// Objects to each member that is not ready and in sync.
@@ -200,8 +175,9 @@ pub(in crate::planner) fn check_stop(
     is_demoted_first: bool,
 ) -> Vec<Objection> {
     let mut found = may_stop(situation, row, how, is_demoted_first);
-    found.extend(member::maintenance(situation, row).objections);
-    if row.state != PodState::Ready && row.role.value().is_none() {
+    if row.state == PodState::Ready {
+        found.extend(downtime::objections(situation, &row.pod));
+    } else if row.role.value().is_none() {
         found.extend(check_unresponsive(situation, row));
     }
     found

@@ -169,17 +169,6 @@ impl Switchover<'_> {
                 self.probed_pods,
                 from,
             ));
-
-        // Only an exchange stops servers.
-        if self.request.exchange.is_some() {
-            promotion.before.extend(preconditions::flush(
-                &self.request.candidate,
-                self.candidate,
-            ));
-            promotion
-                .before
-                .extend(preconditions::flush(self.from, self.primary));
-        }
         events::carry(self, &mut promotion);
         promotion
     }

@@ -21,10 +21,10 @@ use super::server::Server;
 use super::topology::{ProbedPods, read_pods};
 use super::{archive_before_stop, operations};
 use crate::engine::replication::{Responding, describe_untested_logins};
-use crate::engine::{Maintenance, MemberServer, ProbeAnswers, Promotion, RemovalRequest};
+use crate::engine::{Maintenance, MemberServer, ProbeAnswers, Promotion, StopRequest};
 use crate::model::{Objection, PodName, Rule, SyncState, Topology};
 use crate::phrase::{Text, few, text};
-use crate::plan::{Step, Timeout, Undo};
+use crate::plan::{Returns, Step, Timeout, Undo};
 
 /// Open transactions of at least this age are announced.
 const LONG_TRANSACTION_MS: i64 = 30_000;
@@ -110,11 +110,12 @@ pub(in crate::engines) fn catch_up_siblings(failover: &Failover<'_>) -> Vec<Step
         .collect()
 }
 
-/// The objections and steps before a restart or a migration in place.
+/// The objections and steps before a member stops.
 pub(in crate::engines) fn maintenance(
     answers: &ProbeAnswers<'_>,
-    request: &RemovalRequest<'_>,
+    stop: &StopRequest<'_>,
 ) -> Maintenance {
+    let request = &stop.member;
     let mut planned = Maintenance::default();
     let probed_pods = read_pods(answers.pods, answers.outputs);
     let Some(probed) = probed_pods.named(request.name.as_str()) else {
@@ -134,8 +135,14 @@ pub(in crate::engines) fn maintenance(
         planned.objections.extend(check_commits(answers.topology));
     }
 
-    planned.before.extend(archive_before_stop(answers, request));
-    if let Some(member) = request.own_server(probed.pod) {
+    // The candidate of an exchange archives its WAL as the primary, and a rebuild has its own step.
+    let is_archived_otherwise = matches!(stop.returns, Returns::Exchanged | Returns::Rebuilt);
+    if !(server.in_recovery && is_archived_otherwise) {
+        planned.before.extend(archive_before_stop(answers, request));
+    }
+    if let Some(member) = request.own_server(probed.pod)
+        && !stop.is_failover
+    {
         planned.before.extend(checkpoint(&member, server));
     }
     planned

@@ -74,11 +74,6 @@ pub(in crate::engines) const METHODS: PromotionMethods = PromotionMethods {
             let mut promotion =
                 wal_readers::in_exchange(switchover, exchange::switchover(switchover));
             preconditions::add_to_switchover(switchover, &mut promotion);
-            // The candidate stops too, while writes pause.
-            promotion.before.extend(preconditions::checkpoint(
-                &request.candidate,
-                switchover.candidate,
-            ));
             promotion
         })
     }),
@@ -299,6 +294,7 @@ impl Switchover<'_> {
             }],
             after: steps::after(self, fast),
             starts_new_log: false,
+            keeps_data: None,
             details: SwitchoverDetails {
                 path: Some(if fast {
                     SwitchoverPath::Fast

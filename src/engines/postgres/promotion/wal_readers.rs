@@ -105,9 +105,12 @@ fn prepare<Details>(
             from.pod.name
         ));
     }
-    promotion
-        .before
-        .splice(..0, archive::wait_for_archiver(from, switchover.primary));
+    // An exchange has this step from the engine's maintenance.
+    if switchover.request.exchange.is_none() {
+        promotion
+            .before
+            .splice(..0, archive::wait_for_archiver(from, switchover.primary));
+    }
     consumers::prepare(switchover, manager, promotion);
 }
 

@@ -591,10 +591,7 @@ mod tests {
         else {
             panic!("checks of the engine")
         };
-        assert_eq!(
-            [has_data.code.as_str(), &reported.code],
-            [EngineCheck::HAS_DATA, EngineCheck::REPORTED_AS_PRIMARY]
-        );
+        assert_eq!(reported.code, EngineCheck::REPORTED_AS_PRIMARY);
         assert_eq!(
             [has_data.param("pod"), has_data.param(EngineCheck::MINIMUM)],
             ["db-1", "7"]

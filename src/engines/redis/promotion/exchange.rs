@@ -27,7 +27,7 @@ use crate::engines::redis::persistence::{
     write_spare_aof,
 };
 use crate::engines::redis::server::{NextStart, Server};
-use crate::engines::redis::{consumers, modules, operations};
+use crate::engines::redis::{consumers, operations};
 use crate::model::{Known, Objection, Rule};
 use crate::phrase::text;
 use crate::plan::{AppliedWhen, Effect, Reversal, Step, Summary, Undo};
@@ -48,8 +48,6 @@ pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion<ExchangeDetai
     let files = Files::of(switchover);
     let replicas = switchover.replicas().map(|(member, _)| member);
     let mut before = test_logins(switchover, replicas, from);
-    before.extend(modules::before_stop(from, master));
-    before.extend(modules::before_stop(to, candidate));
     before.extend(files.before);
     let mut after = follow(request);
     after.extend(check_keys(from, master, files.spare));
@@ -107,8 +105,7 @@ pub(super) fn failover(failover: &Failover<'_>) -> Promotion<FailoverByExchangeD
         ..save_snapshot(to)
     }];
     fence.extend(write_missing_aof(to, failover.candidate));
-    let mut before = Vec::from_iter(modules::before_stop(to, failover.candidate));
-    before.push(prepare_files(to, failover.candidate, true));
+    let before = vec![prepare_files(to, failover.candidate, true)];
     Promotion::unless_refused(objections, || Promotion {
         before,
         fence,

@@ -210,6 +210,7 @@ impl Failover<'_> {
             notes: self.notes(matches!(rejoin, Rejoin::PrepareVolumes(_))),
             before: connection_tests.chain([test_save_role(to)]).collect(),
             promote: vec![promote],
+            keeps_data: Some(has_data(to, self.candidate)),
             // An interrupted promotion counts as done even if it has not saved the role.
             after: std::iter::once(save_role(to))
                 .chain(

@@ -65,6 +65,7 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion<SwitchoverDeta
         notes: eligibility::notes(switchover),
         before,
         promote: vec![promote],
+        keeps_data: Some(has_data(to, switchover.candidate)),
         after: after(switchover, &host, &port),
         details: SwitchoverDetails {
             in_one_batch: true,

@@ -180,14 +180,7 @@ pub(super) const MANAGER: FailoverManager = FailoverManager {
         ]
     },
     accepts_repair: |answers| !is_cluster(&read_pods(answers.pods, answers.outputs)),
-    forget_former_pods: |answers, after_restart| {
-        let former = if after_restart {
-            Former::Restarted
-        } else {
-            Former::Listed
-        };
-        forget(&read_pods(answers.pods, answers.outputs), former)
-    },
+    forget_former_pods: |answers| forget(&read_pods(answers.pods, answers.outputs), Former::Listed),
     quorum_loss_hint: |answers| {
         is_cluster(&read_pods(answers.pods, answers.outputs))
             .then_some(cluster_failover_force::TAKEOVER_HINT)

@@ -138,11 +138,13 @@ pub(in crate::engines::redis) fn repair(
     }
 
     let keeps_data = has_data(to, master);
+    repair.keeps_data = Some(keeps_data.clone());
     match (repair.after.last_mut(), &mut repair.details.rejoin) {
         (Some(last), _) => last.ensures.push(keeps_data),
         (None, Some(Rejoin::DemoteOnReturn(demote))) => demote.ensures.push(keeps_data),
         (None, Some(Rejoin::PrepareVolumes(task))) => task.rejoined_when.push(keeps_data),
-        (None, Some(Rejoin::ByFailoverManager(_)) | None) => {}
+        // No member resyncs from it.
+        (None, Some(Rejoin::ByFailoverManager(_)) | None) => repair.keeps_data = None,
     }
     Some(repair)
 }

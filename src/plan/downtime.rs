@@ -1,0 +1,160 @@
+//! What a plan states about the member that it stops and starts again.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::{JournalEvent, Plan, Progress, Run};
+use crate::model::PodName;
+
+/// The member that a plan takes down.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct StoppedMember {
+    pub name: PodName,
+    /// Whether it is the primary when it stops, or may be.
+    pub is_primary: bool,
+    /// Whether its server takes commands. A stop that is the cure for a member must not depend on
+    /// them.
+    pub is_working: bool,
+    pub returns: Returns,
+    pub next_node: NextNode,
+    /// The stages that have no step in this plan.
+    pub omitted: BTreeMap<DowntimeStage, Omission>,
+}
+
+/// How a stopped member comes back.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Returns {
+    /// At once, with its files or a copy of them.
+    Unchanged,
+    /// With its files, but only after the run.
+    Later,
+    /// With its files, after a person has worked on them for any length of time.
+    Repaired,
+    /// With other data. Its present data is kept, and may be needed again.
+    Replaced,
+    /// With new volumes, which get their data from the other members.
+    Rebuilt,
+    /// With the volumes of another member, which gets its volumes.
+    Exchanged,
+}
+
+impl Returns {
+    /// Whether the run sees the member start with the data that it has now.
+    pub fn has_own_data(self) -> bool {
+        matches!(self, Self::Unchanged | Self::Repaired)
+    }
+}
+
+/// Where the next pod of a stopped member runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum NextNode {
+    /// On any node that can mount its volumes.
+    Any,
+    /// Not on its present node.
+    Other,
+    /// On its present node, once that is uncordoned.
+    Cordoned,
+}
+
+/// The stages of a downtime, in their order. `planner::downtime` describes them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum DowntimeStage {
+    SaveSettings,
+    Prepare,
+    Drain,
+    PausePoolers,
+    Stop,
+    WhileDown,
+    Start,
+    RestoreSettings,
+    Serve,
+    EarlyRoute,
+    ResumePoolers,
+    Rejoin,
+    CleanUp,
+}
+
+/// Why a stage has no step.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Omission {
+    /// Neither the engine nor the command needs a step here for this member.
+    NotNeeded,
+    /// The server takes no commands now.
+    NotWorking,
+    /// The run ends while the member is down.
+    NotAwaited,
+    /// The member gets other data, to which its present settings and clients do not belong.
+    OtherData,
+    /// A person works on the files: nobody knows for how long, or whether they work afterwards.
+    Repair,
+    /// Clients do not write to this member.
+    NotPrimary,
+    /// No other member could take its clients.
+    Primary,
+    /// The server has no setting in memory only.
+    NoUnsavedSettings,
+    /// No pooler that can be paused leads to the member.
+    NoPooler,
+    /// The readiness probe begins so soon that further steps would save no time.
+    PromptProbe,
+    /// A failover manager may give the member another role, which only its probe would notice.
+    ManagedRoles,
+    /// Writes would still wait for replicas, or for a pooler.
+    WritesWait,
+    /// No Service is known to lead to this member alone.
+    NoService,
+    /// The step before it also waits for this.
+    AwaitedEarlier,
+}
+
+impl Plan {
+    /// The number of the step that begins to stop its member.
+    pub fn stop_step(&self) -> Option<usize> {
+        self.first_step_of(DowntimeStage::Stop)
+    }
+
+    pub fn first_step_of(&self, stage: DowntimeStage) -> Option<usize> {
+        let steps = self.span(|phase| phase.stage == Some(stage))?;
+        Some(*steps.start())
+    }
+
+    /// The primary that it starts with the volumes of a replica.
+    pub fn exchanged_primary(&self) -> Option<&PodName> {
+        let stopped = self.stopped.as_ref()?;
+        (stopped.returns == Returns::Exchanged).then_some(&stopped.name)
+    }
+
+    /// The stopped member, if this step waits for it to start or to serve.
+    pub fn member_starting_in(&self, step: usize) -> Option<&PodName> {
+        let stopped = self.stopped.as_ref()?;
+        let stage = self.phase_of(step)?.stage?;
+        (DowntimeStage::Start..=DowntimeStage::Rejoin)
+            .contains(&stage)
+            .then_some(&stopped.name)
+    }
+}
+
+impl Run {
+    /// The member at whose start the run has stopped.
+    pub fn member_not_started(&self) -> Option<&PodName> {
+        let (JournalEvent::Failed { step, .. } | JournalEvent::Interrupted { step }) =
+            self.entries.last()?.event
+        else {
+            return None;
+        };
+        self.plan.member_starting_in(step)
+    }
+
+    /// Whether the run has done its work on the stopped member, which may be running again.
+    pub fn has_reached_start(&self) -> bool {
+        self.plan
+            .span(|phase| phase.stage == Some(DowntimeStage::WhileDown))
+            .is_some_and(|steps| self.progress(*steps.end()) == Progress::Done)
+    }
+}
