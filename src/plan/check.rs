@@ -1,4 +1,4 @@
-//! Conditions as data. Each family has a file in `planner/checks` with its text, what it reads, and
+//! Conditions as data. Each family has a file in `planner/runs/checks` with its text, its reads and
 //! its judgement.
 
 use std::collections::BTreeMap;

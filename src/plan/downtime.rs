@@ -60,7 +60,7 @@ pub enum NextNode {
     Cordoned,
 }
 
-/// The stages of a downtime, in their order. `planner::downtime` describes them.
+/// The stages of a downtime, in their order. `planner::parts::downtime` describes them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum DowntimeStage {

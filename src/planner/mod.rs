@@ -1,94 +1,58 @@
 //! Turns a snapshot and a request into a plan, or into the reasons to refuse it. Pure functions.
 //!
 //! ```text
-//! Snapshot -> Situation  the StatefulSet with its analysis and its engine
-//!             objections   reasons to refuse a smaller StatefulSet
-//!             scale_down   the plan of a scale-down
-//!             scale_up     the plan of a scale-up
-//!             promote      the candidates and the plan of a promotion
-//!             recover      the plans for a cluster without a majority
-//!             migrate      the plan of a migration
-//!             adopt        the plans that read an existing volume, and give it to a member
-//!             restart      the order and the plans of a rolling restart
-//!             debug        the plan for a shell on the volumes of a member, and its undo
-//!             drain        what each member on a node needs, and the plans for that
-//!             resize       the plans for larger volumes, another template, and CPU and memory
-//!             recreate     the plan for other immutable fields
-//!             checks       whether a check holds
-//! Plan     -> verified     whether the operation was tested on a real cluster of the engine
-//!             scope        whether it changes only its own StatefulSet
-//! Run      -> undo         the plan that reverts a run
+//! runs        serves a stored run: judges its checks, limits its scope, plans its undo
+//! commands    one module for each command, which makes its plan
+//! parts       the steps and rules that commands share, such as the downtime of a member
+//! situation   one StatefulSet with its analysis and its engine
 //! ```
+//!
+//! Each of the four uses only those below it, and the modules of a folder form no cycle.
+//! `tests/it/architecture.rs` checks both.
 
-mod access;
-pub mod adopt;
-mod checks;
-mod commits;
-mod configuration;
-mod consumers;
-mod crash_loop;
-mod dead_node;
-pub mod debug;
-mod downtime;
-mod draft;
-pub mod drain;
-mod early_route;
-mod gitops;
-mod helper;
-mod hold;
-
-mod migrate;
-mod objections;
-mod pooler;
-mod promote;
-mod recover;
-pub mod recreate;
-mod rejected_login;
-mod resize;
-mod restart;
-mod scale;
-mod scope;
-pub mod session;
+mod commands;
+mod parts;
+mod runs;
 mod situation;
-mod stop;
-mod undo;
-mod verified;
 
 use crate::model::Objection;
 use crate::plan::Timeout;
-pub use checks::{current_pod, data_loss_probe, judge, possible_other_primary, writable_replica};
-pub use dead_node::{Awaited, lost_node_of_exchange};
-pub use gitops::rollout_hold_note;
-pub use hold::why_pod_must_be_replaced;
-pub use migrate::{
+pub use commands::migrate::{
     Cleanup, Migrate, Strategy, choose_volume, cleanup, members_with_leftovers, migrate,
     migration_state, successor,
 };
-pub use pooler::can_pause_clients;
-pub use promote::checks::check_failover_permitted;
-pub use promote::{
+pub use commands::promote::checks::check_failover_permitted;
+pub use commands::promote::recover::{Position, Source, positions};
+pub use commands::promote::{
     Candidate, Choice, Method, Promote, candidates, choose_method, measure_data_loss, no_replica,
     promote, promoted_set,
 };
-pub use recover::{Position, Source, positions};
-pub use resize::{
-    ContainerResize, ContainerSizes, check_fit, plan_recreation, resize_containers, storage_notes,
-    usage_probe,
-};
-pub use restart::{
+pub use commands::recreate::{self, plan_recreation};
+pub use commands::resize::{ContainerResize, ContainerSizes, resize_containers};
+pub use commands::restart::storage::{check_fit, storage_notes, usage_probe};
+pub use commands::restart::{
     Action, Cost, Restart, Schedule, cost_of_actions, outline, plan_action, select_pods,
     upgrade_notes,
 };
-pub use scale::down::{ScaleDown, scale_down};
-pub use scale::up::{ScaleUp, scale_up};
-pub use scope::{out_of_scope, scope_reads, validate};
-pub use situation::Situation;
-pub use stop::{outage_note, redundancy_note};
-pub use undo::{
+pub use commands::scale::down::{ScaleDown, scale_down};
+pub use commands::scale::up::{ScaleUp, scale_up};
+pub use commands::{adopt, debug, drain, session};
+pub use parts::gitops::rollout_hold_note;
+pub use parts::hold::why_pod_must_be_replaced;
+pub use parts::pooler::can_pause_clients;
+pub use parts::rejoined::out_of_sync;
+pub use parts::stop::{outage_note, redundancy_note};
+pub use parts::verified::{require_verified_engine, unverified_objection};
+pub use runs::checks::{
+    current_pod, data_loss_probe, judge, possible_other_primary, writable_replica,
+};
+pub use runs::dead_node::{Awaited, lost_node_of_exchange};
+pub use runs::scope::{out_of_scope, scope_reads, validate};
+pub use runs::undo::{
     check_reversible, leaves_primary_fenced, lost_source, promoting_pod, stopped_by_undo, undo,
     undo_risks, undo_with_downtime, way_back,
 };
-pub use verified::{require_verified_engine, unverified_objection};
+pub use situation::Situation;
 
 /// How long a member may take to start and to become ready. That may include the attachment of its
 /// volumes, and a crash recovery.
@@ -96,6 +60,9 @@ const START_SECONDS: u64 = 600;
 
 /// [`START_SECONDS`] as the timeout of a step.
 const START_TIMEOUT: Timeout = Timeout::seconds(START_SECONDS);
+
+/// The timeout for a controller to react.
+const CONTROLLER_TIMEOUT: Timeout = Timeout::seconds(120);
 
 /// The reasons why an operation is refused.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -2,15 +2,15 @@
 
 use jiff::Timestamp;
 
-use crate::analyze::facts::route::Routes;
+use crate::analyze::facts::route::{Routes, future_pod};
 use crate::analyze::facts::{Facts, Head, NodeIndex, PodState, Row};
 use crate::analyze::{Analysis, Criteria, is_kubelet_silent};
 use crate::engine::{Engine, ProbeAnswers, Recovery, RemovalRequest};
 use crate::engines;
 use crate::model::{
     Accepted, Change, Claim, ClaimName, Command, ContainerName, ContainerSpec, Finding, Known,
-    Namespace, Node, NodeName, Objection, ObjectionKind, Pod, PodName, ProbeOutput, RETAINED_LABEL,
-    Resource, Role, Snapshot, Topology, Uid, Volume, Workload, retained_for,
+    Namespace, Node, NodeName, Objection, Pod, PodName, ProbeOutput, RETAINED_LABEL, Resource,
+    Role, Snapshot, Topology, Uid, Volume, Workload, retained_for,
 };
 use crate::phrase::{CommandLine, Text, kubectl};
 use crate::plan::{
@@ -278,20 +278,6 @@ impl<'a> Situation<'a> {
         &self.workload.meta.namespace
     }
 
-    /// Why a member is not yet in its cluster with all its data; `None` if all are.
-    pub fn out_of_sync(&self) -> Option<String> {
-        let members = self
-            .database
-            .rows
-            .iter()
-            .filter(|row| row.wanted && !self.is_primary(&row.pod));
-        let mut objections =
-            members.filter_map(|row| super::checks::has_rejoined(self, &row.pod).objection());
-        objections
-            .find(|objection| objection.kind == ObjectionKind::Transient)
-            .map(|objection| objection.reason)
-    }
-
     /// Whether all members are ready.
     pub fn is_ready(&self) -> bool {
         self.database.head.is_ready() && self.snapshot.has_read(Resource::Pods)
@@ -381,7 +367,7 @@ impl<'a> Situation<'a> {
 
     /// The container of the server of a member, which may have no pod.
     pub(super) fn container_of(&self, member: &PodName) -> ContainerName {
-        let pod = super::promote::clients::pod_or_template(self, member);
+        let pod = pod_or_template(self, member);
         self.container(&pod)
             .or_else(|| self.server_container())
             .unwrap_or_default()
@@ -696,4 +682,12 @@ fn continues_on_copy(plan: &Plan, member: &str) -> bool {
     !relocation.empty
         && relocation.member.as_str() == member
         && plan.steps().skip(swap).any(runs_in_member)
+}
+
+/// The pod of a member. If it is gone, Services are matched by the name and labels that it had.
+pub(super) fn pod_or_template(situation: &Situation<'_>, member: &PodName) -> Pod {
+    situation
+        .pod(member)
+        .cloned()
+        .unwrap_or_else(|| future_pod(situation.set_of(member.as_str()), member))
 }

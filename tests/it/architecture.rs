@@ -59,7 +59,7 @@ fn files(directory: &str) -> Vec<File> {
                 || path.ends_with("/tests.rs")
                 || path.contains("/tests/");
             let program = text
-                .split("#[cfg(test)]\nmod tests")
+                .split("#[cfg(test)]\nmod tests {")
                 .next()
                 .unwrap_or_default();
             let numbered = program
@@ -74,40 +74,126 @@ fn files(directory: &str) -> Vec<File> {
         .collect()
 }
 
-/// Lists the modules that the code refers to with `crate::`.
-fn referenced_modules(code: &str) -> BTreeSet<String> {
-    let word = |text: &str| {
-        text.chars()
-            .take_while(|c| c.is_alphanumeric() || *c == '_')
-            .collect::<String>()
-    };
-    let mut found = BTreeSet::new();
-    for (_, rest) in code
-        .match_indices("crate::")
-        .map(|(at, what)| (at, &code[at + what.len()..]))
-    {
-        match rest.strip_prefix('{') {
-            None => _ = found.insert(word(rest)),
-            Some(group) => {
-                let mut depth = 0;
-                let mut start = true;
-                for (at, c) in group.char_indices() {
-                    match c {
-                        '{' => depth += 1,
-                        '}' if depth == 0 => break,
-                        '}' => depth -= 1,
-                        ',' if depth == 0 => start = true,
-                        c if start && depth == 0 && !c.is_whitespace() => {
-                            found.insert(word(&group[at..]));
-                            start = false;
-                        }
-                        _ => {}
-                    }
-                }
+/// Expands the path at the start of `text`: `a::{b, c::d}` is `a::b` and `a::c::d`. Also returns
+/// the text after it.
+fn expand(text: &str) -> (Vec<Vec<&str>>, &str) {
+    let text = text.trim_start();
+    if let Some(mut rest) = text.strip_prefix('{') {
+        let mut paths = Vec::new();
+        loop {
+            let (found, after) = expand(rest);
+            paths.extend(found);
+            let end = after.find([',', '}']).unwrap();
+            rest = &after[end + 1..];
+            if after[end..].starts_with('}') {
+                return (paths, rest);
             }
         }
     }
-    found
+
+    let end = text.find(|c: char| !c.is_alphanumeric() && !"_*".contains(c));
+    let (word, rest) = text.split_at(end.unwrap_or(text.len()));
+    if word.is_empty() {
+        return (Vec::new(), rest);
+    }
+    let Some(tail) = rest
+        .strip_prefix("::")
+        .filter(|tail| !tail.starts_with('<'))
+    else {
+        return (vec![vec![word]], rest);
+    };
+    let (mut paths, rest) = expand(tail);
+    for path in &mut paths {
+        path.insert(0, word);
+    }
+    (paths, rest)
+}
+
+/// Lists the paths that follow `prefix`, unless that is in the middle of a path.
+fn paths_after<'c>(prefix: &str, code: &'c str) -> Vec<Vec<&'c str>> {
+    code.match_indices(prefix)
+        .filter(|(at, _)| !code[..*at].ends_with("::"))
+        .flat_map(|(at, _)| expand(&code[at + prefix.len()..]).0)
+        .collect()
+}
+
+/// Lists the modules that the code refers to with `crate::`.
+fn referenced_modules(code: &str) -> BTreeSet<String> {
+    let paths = paths_after("crate::", code);
+    paths.iter().map(|path| path[0].to_owned()).collect()
+}
+
+/// The layers inside of `planner`, from the bottom.
+const PLANNER_LAYERS: [&str; 4] = ["situation", "parts", "commands", "runs"];
+
+/// For each module such as `parts::stop`, the others that it uses.
+type Uses = BTreeMap<String, BTreeSet<String>>;
+
+/// `sources` has the code of each file, by its path in `src/planner`.
+fn planner_uses(sources: &BTreeMap<String, String>) -> Uses {
+    let exports = paths_after("use ", &sources["mod.rs"]);
+    let module_of = |path: &[&str]| match path {
+        ["situation", ..] => Some("situation".to_owned()),
+        [layer, module, ..] if PLANNER_LAYERS.contains(layer) => Some(format!("{layer}::{module}")),
+        _ => None,
+    };
+
+    let mut uses = Uses::new();
+    for (file, code) in sources.iter().filter(|(file, _)| *file != "mod.rs") {
+        let mut own = vec!["planner"];
+        own.extend(file.trim_end_matches(".rs").split('/'));
+        let from = module_of(&own[1..]).unwrap_or_else(|| panic!("{file} is in no layer"));
+        own.retain(|name| *name != "mod");
+
+        let code = &code.replace("pub(in crate::planner)", "");
+        let mut paths = paths_after("crate::", code);
+        for path in paths_after("super::", code) {
+            let further = path.iter().take_while(|name| **name == "super").count();
+            paths.push([&own[..own.len() - 1 - further], &path[further..]].concat());
+        }
+        for mut path in paths.into_iter().filter(|path| path[0] == "planner") {
+            path.retain(|name| !["planner", "self", "*"].contains(name));
+            assert!(
+                !matches!(path[..], [] | ["parts" | "commands" | "runs"]),
+                "{file} imports a whole layer, which hides the modules that it uses"
+            );
+            let export = exports.iter().find(|export| export.last() == path.first());
+            let target = module_of(export.unwrap_or(&path)).filter(|target| *target != from);
+            uses.entry(from.clone()).or_default().extend(target);
+        }
+    }
+    uses
+}
+
+fn leads_to(uses: &Uses, from: &str, to: &str) -> bool {
+    let mut seen = BTreeSet::new();
+    let mut pending = vec![from];
+    while let Some(module) = pending.pop() {
+        if seen.insert(module) {
+            pending.extend(uses.get(module).into_iter().flatten().map(String::as_str));
+        }
+    }
+    seen.contains(to)
+}
+
+/// Lists the uses that lead to a higher layer, or around a cycle.
+fn planner_offenders(uses: &Uses) -> Vec<String> {
+    let layer = |module: &str| {
+        PLANNER_LAYERS
+            .iter()
+            .position(|name| module.starts_with(name))
+    };
+    let mut offenders = Vec::new();
+    for (from, targets) in uses {
+        for to in targets {
+            if layer(to) > layer(from) {
+                offenders.push(format!("upward: {from} -> {to}"));
+            } else if layer(to) == layer(from) && leads_to(uses, to, from) {
+                offenders.push(format!("cycle: {from} -> {to}"));
+            }
+        }
+    }
+    offenders
 }
 
 /// Reads the table of ARCHITECTURE.md: the level of each module and the modules that it may use.
@@ -214,6 +300,53 @@ fn all_forms_of_use_declarations_are_found() {
 }
 
 #[test]
+fn the_planner_has_layers_and_no_cycle() {
+    let mut sources = BTreeMap::new();
+    for file in files("src/planner") {
+        let lines: Vec<&str> = file.code.iter().map(|(_, line)| line.as_str()).collect();
+        sources.insert(file.path.replace("src/planner/", ""), lines.join("\n"));
+    }
+    let uses = planner_uses(&sources);
+    assert!(uses["commands::restart"].contains("parts::downtime"));
+    report(
+        &planner_offenders(&uses),
+        "move shared code to a lower module",
+    );
+}
+
+#[test]
+fn neither_super_nor_an_export_hides_a_use_in_the_planner() {
+    let sources = [
+        ("mod.rs", "pub use commands::{drain, restart::{Action}};"),
+        ("situation.rs", "super::drain::plan()"),
+        ("parts/stop.rs", "use crate::planner::{Action, Refusal};"),
+        (
+            "parts/fence/mod.rs",
+            "use super::{hold::{self as h}, stop,};",
+        ),
+        ("parts/hold/steps.rs", "super::super::fence::raise()"),
+        ("runs/undo.rs", "use crate::planner::parts::hold;"),
+    ];
+    let sources = sources.map(|(file, code)| (file.to_owned(), code.to_owned()));
+    assert_eq!(
+        planner_offenders(&planner_uses(&sources.into())),
+        [
+            "cycle: parts::fence -> parts::hold",
+            "cycle: parts::hold -> parts::fence",
+            "upward: parts::stop -> commands::restart",
+            "upward: situation -> commands::drain",
+        ]
+    );
+}
+
+#[test]
+fn the_executor_does_not_ask_for_the_goal_of_a_plan() {
+    let mut offenders = uses_outside("plan", &["Goal", ".goal"]);
+    offenders.retain(|line| line.starts_with("src/execute/"));
+    report(&offenders, "let the plan state what the executor must do");
+}
+
+#[test]
 fn each_dependency_is_used_in_one_module() {
     let terminal = [
         "io::stdout",
@@ -300,6 +433,8 @@ fn engines_put_values_into_suggested_commands_only_with_the_function_that_checks
             .filter(|text| text.contains(' '));
         offenders.extend(
             commands
+                // JavaScript in a plain string is no placeholder.
+                .filter(|text| !text.ends_with("CONFIG, {force: true})"))
                 .filter(|text| text.replace("{{", "").contains('{'))
                 .map(|text| format!("{}: {text}", file.path)),
         );

@@ -12,6 +12,7 @@ use crate::cluster::Cluster;
 use crate::failure::{Failure, FailureKind};
 use crate::model::{Code, Resource, Snapshot, Workload};
 use crate::phrase::{self, Text, few, kubectl, text};
+use crate::planner;
 use crate::ui::Written;
 use crate::view::text;
 
@@ -125,7 +126,7 @@ impl StatusView<'_> {
 
             let why = report
                 .doubt()
-                .or_else(|| self.situation(snapshot, first)?.out_of_sync());
+                .or_else(|| planner::out_of_sync(&self.situation(snapshot, first)?));
             let namespace = &first.meta.namespace;
             let name = first.database_name();
             let status = || {

@@ -1,0 +1,513 @@
+//! Plans a copy: first while the member runs, then the last changes while it is down. Then its PVCs
+//! are bound to the new volumes.
+
+use super::rebuild::{is_redundant, source_claims};
+use super::{
+    MemberVolumes, Migrate, MoveSteps, START_TIMEOUT, Strategy, downtime_phase, evict,
+    eviction_phase, health, may_stop, no_other_primary, reattach_notes, restart_notes,
+    stays_cordoned_note,
+};
+use crate::analyze::facts::Row;
+use crate::engine::FollowEmpty;
+use crate::model::{Node, NodeName, Objection, Rule};
+use crate::phrase::{Text, bytes, kubectl, quantity, text};
+use crate::plan::{
+    AppliedWhen, Check, Effect, MemberIs, NewVolume, ObjectRef, Outage, Pause, Phase,
+    RelocatedClaim, Relocation, RelocationNode, Reversal, SetHas, Stage, Step, Timeout, Undo,
+    UndoRules, When,
+};
+use crate::planner::Situation;
+use crate::planner::parts::downtime::{Downtime, Start, Work};
+use crate::planner::parts::hold;
+use crate::planner::parts::stop::outage_note;
+
+/// Timeout of a stage that only sends API requests.
+pub(super) const API_STAGE_TIMEOUT: Timeout = Timeout::seconds(60);
+
+/// Time to provision a volume and to start the copy pods: a node may have to pull the image first.
+pub(super) const PREPARE_TIMEOUT: Timeout = Timeout::seconds(600);
+
+/// Timeout of the copy while the member runs.
+const COPY_TIMEOUT: Timeout = Timeout::seconds(7 * 24 * 60 * 60);
+
+/// Plans the migration of a member with at least one volume that is copied; the others are
+/// reattached.
+pub(super) fn plan_copy(
+    situation: &Situation<'_>,
+    member: &MemberVolumes<'_>,
+    downtime: &Downtime<'_>,
+    target: &Node,
+    request: &Migrate,
+) -> MoveSteps {
+    let relocation = build_relocation(situation, member, target, request);
+    let pod = &member.row.pod;
+    let outage = outage_note(situation, pod)
+        .unwrap_or_else(|| format!("only {pod} goes down, for the last copy and its restart"));
+
+    MoveSteps {
+        to: Some(target.name()),
+        summary: format!(
+            "{outage}; undone if it is not scheduled on {} within {} s",
+            target.meta.name, request.copy.max_downtime_seconds
+        ),
+        retained_notes: retained_notes(situation, &relocation),
+        notes: notes(situation, member, &relocation),
+        confirmations: Vec::new(),
+        max_downtime: Some(Timeout::seconds(request.copy.max_downtime_seconds)),
+        cordons: !relocation.is_in_place(),
+        work: work(situation, member, downtime, &relocation, request),
+    }
+}
+
+/// Refuses nodes with an architecture that the mover does not support.
+pub(super) fn objections(member: &MemberVolumes<'_>, target: &Node) -> Vec<Objection> {
+    let mut objections = Vec::new();
+    for (node, side) in [(member.node, "source"), (target, "target")] {
+        let name = &node.meta.name;
+        let architecture = node.meta.labels.get("kubernetes.io/arch");
+        if !architecture.is_some_and(|word| matches!(word.as_str(), "amd64" | "arm64")) {
+            let reason = format!(
+                "{side} node {name} has architecture {}",
+                architecture.map_or("unknown", |word| word)
+            );
+            objections.push(
+                Rule::Unsupported
+                    .permanent(reason)
+                    .requirement("volumes can be copied only on amd64 and arm64"),
+            );
+        }
+    }
+    objections
+}
+
+/// Describes the volumes to copy, with the source and target nodes.
+pub(super) fn build_relocation(
+    situation: &Situation<'_>,
+    member: &MemberVolumes<'_>,
+    target: &Node,
+    request: &Migrate,
+) -> Relocation {
+    let claims = member.copied().map(|volume| {
+        let template = situation
+            .workload
+            .claim_templates
+            .iter()
+            .find(|template| template.name == volume.template);
+        let sizes = [
+            volume.claim.requested_bytes,
+            volume.volume.capacity_bytes,
+            template.and_then(|template| template.size_bytes),
+        ];
+        let bytes = sizes.into_iter().flatten().max().unwrap_or_default();
+        let change = request
+            .volume
+            .as_ref()
+            .filter(|change| change.template == volume.template);
+        let class = situation
+            .snapshot
+            .classes
+            .iter()
+            .find(|class| Some(&class.meta.name) == volume.class.as_ref());
+        let new = change.zip(class).map(|(change, class)| NewVolume {
+            class: class.meta.name.clone(),
+            bytes: change
+                .bytes
+                .or(volume.claim.requested_bytes)
+                .unwrap_or(bytes),
+            is_retained: class.reclaim_policy == "Retain",
+        });
+        RelocatedClaim {
+            template: volume.template.to_owned(),
+            claim: ObjectRef::of(&volume.claim.meta),
+            volume: ObjectRef::of(&volume.volume.meta),
+            policy: volume.volume.own_reclaim_policy().to_owned(),
+            bytes,
+            new,
+        }
+    });
+    let empty = request.strategy == Strategy::Rebuild;
+
+    // Replicas of other engines refuse to follow a primary that has started empty.
+    let resyncs = empty
+        || (situation.engine.copies.follow_empty == FollowEmpty::Primary
+            && situation.topology.has_manual_roles());
+    let mut sources = Vec::new();
+    if resyncs {
+        sources.extend(
+            source_claims(situation, &member.row.pod).map(|claim| ObjectRef::of(&claim.meta)),
+        );
+    }
+
+    Relocation {
+        member: member.row.pod.clone(),
+        source: relocation_node(member.node),
+        target: relocation_node(target),
+        container: situation.server_container().unwrap_or_default(),
+        image: request.copy.image.clone(),
+        claims: claims.collect(),
+        max_downtime_seconds: request.copy.max_downtime_seconds,
+        bytes_per_second: request.copy.bytes_per_second,
+        verify_all: request.copy.verify_all,
+        empty,
+        is_unpinned: member.is_unpinned(),
+        may_have_diverged: empty && !is_redundant(situation, &member.row.pod),
+        was_fenced: situation.is_fenced(&member.row.pod),
+        is_absent: member.is_absent,
+        sources,
+    }
+}
+
+fn relocation_node(node: &Node) -> RelocationNode {
+    let architecture = node
+        .meta
+        .labels
+        .get("kubernetes.io/arch")
+        .cloned()
+        .unwrap_or_default();
+    RelocationNode {
+        node: ObjectRef::of(&node.meta),
+        architecture,
+    }
+}
+
+fn work(
+    situation: &Situation<'_>,
+    member: &MemberVolumes<'_>,
+    downtime: &Downtime<'_>,
+    relocation: &Relocation,
+    request: &Migrate,
+) -> Work {
+    let step = |stage, why: &str, timeout| {
+        stage_step(
+            stage,
+            relocation,
+            Undo::NotNeeded {
+                why: why.to_owned(),
+            },
+            timeout,
+        )
+    };
+    let undone_by_discard = "the undo of an earlier step deletes the copy";
+    let pod = &relocation.member;
+    let limit = Timeout::seconds(request.copy.max_downtime_seconds);
+
+    // Checked from the start, so that a long copy is not wasted on a run that a later step would
+    // stop.
+    let replicas = Check::Set(SetHas::Replicas(situation.workload.replicas));
+    let rules = Phase::default().holding([replicas.clone()]);
+
+    let copy = rules.with([
+        stage_step(
+            Stage::Protect,
+            relocation,
+            undo_by(Stage::Unprotect, relocation),
+            API_STAGE_TIMEOUT,
+        ),
+        stage_step(
+            Stage::Prepare,
+            relocation,
+            undo_by(Stage::Discard, relocation),
+            PREPARE_TIMEOUT,
+        ),
+        step(Stage::Copy, undone_by_discard, COPY_TIMEOUT),
+    ]);
+
+    // Cordon only after the copy: a pod that restarts during the copy must be able to return to its
+    // node.
+    let is_back = health::after_undo(situation, member, downtime);
+    let hold = rules.with(hold_steps(relocation, is_back));
+
+    // Kubernetes starts a replica once it has its new volumes. A primary needs the run until it
+    // accepts writes.
+    let pauses_writes = no_other_primary(situation, member).map(|_| Pause::Writes);
+    let pause = pauses_writes.or(Some(Pause::Member));
+
+    let undo_note =
+        "the StatefulSet recreates the pod on the old volume once the node is schedulable";
+    let target = Some(NodeName(relocation.target.node.name.clone()));
+    let evict = evict(
+        situation,
+        member,
+        downtime,
+        target.clone(),
+        request,
+        undo_note,
+    );
+    let mut eviction = eviction_phase(situation, member, evict).holding([replicas.clone()]);
+    eviction.pause = pause;
+    let stopped = Phase {
+        pause,
+        holds: eviction.undo.requires.clone(),
+        holds_after_resume: eviction.holds_after_resume.clone(),
+        ..downtime_phase([])
+    };
+    guard_sources(&mut eviction.undo, relocation);
+
+    let is_down = vec![
+        Check::Member(pod.clone(), MemberIs::HeldDown),
+        replicas.clone(),
+    ];
+    let finish = step(Stage::Finish, undone_by_discard, limit);
+    let reserve = stage_step(
+        Stage::Reserve,
+        relocation,
+        undo_by(Stage::Unreserve, relocation),
+        limit,
+    );
+    let final_pass = [finish, reserve].map(|step| Step {
+        requires: is_down.clone(),
+        ..step
+    });
+
+    // The swap checks the pod itself, between its requests. It may be the only way to get the
+    // member running again, so it requires only that the member's ordinal is still in range.
+    let exists = Check::Set(SetHas::MinReplicas(
+        member
+            .row
+            .ordinal
+            .saturating_sub(situation.workload.first_ordinal)
+            + 1,
+    ));
+    let mut swap = stopped.with([Step {
+        requires: vec![exists],
+        ..swap_step(situation, relocation, limit)
+    }]);
+    let finish = situation.cleanup_command();
+    swap.undo.notes.push(text!(
+        "a volume that {pod} may have used is retained until {}",
+        finish
+    ));
+
+    let starting = Phase {
+        outage: Some(Outage::Down),
+        pause: pauses_writes,
+        ..Phase::default()
+    };
+    let finalize = step(Stage::Finalize, "the old volume is kept", API_STAGE_TIMEOUT);
+    Work {
+        rules,
+        requires: Vec::new(),
+        while_serving: vec![copy],
+        before_stop: vec![hold],
+        may_stop: may_stop(situation, member, target, false),
+        stop: vec![eviction],
+        while_down: vec![stopped.with(final_pass).holding([replicas]), swap],
+        start: Some(start(situation, member, relocation, starting)),
+        afterwards: vec![Phase::of([finalize])],
+    }
+}
+
+/// Once a member that resyncs has stopped, it may start on its old volume only while the others
+/// still have their data.
+pub(super) fn guard_sources(undo: &mut UndoRules, relocation: &Relocation) {
+    if !relocation.sources.is_empty() {
+        undo.requires
+            .push(Check::ClaimsKept(relocation.sources.clone()));
+        let note = "the member then resyncs, which may overwrite its old volume: copy that first \
+                    if the others have lost data";
+        undo.notes.push(note.into());
+    }
+}
+
+/// Keeps the member from starting again on its old volumes. The undo waits for `rejoined_when`.
+pub(super) fn hold_steps(relocation: &Relocation, rejoined_when: Vec<Check>) -> Vec<Step> {
+    if relocation.is_in_place() {
+        return vec![hold::hold(&relocation.member, rejoined_when)];
+    }
+    let allow_return = Undo::by(
+        relocate(Stage::AllowReturn, relocation),
+        AppliedWhen::Idempotent,
+        rejoined_when,
+    );
+    vec![
+        stage_step(Stage::Cordon, relocation, allow_return, START_TIMEOUT),
+        hold::hold(&relocation.member, Vec::new()),
+    ]
+}
+
+pub(super) fn undo_by(stage: Stage, relocation: &Relocation) -> Undo {
+    Undo::by(
+        relocate(stage, relocation),
+        AppliedWhen::Idempotent,
+        Vec::new(),
+    )
+}
+
+pub(super) fn relocate(stage: Stage, relocation: &Relocation) -> Effect {
+    Effect::Relocate {
+        stage,
+        relocation: Box::new(relocation.clone()),
+    }
+}
+
+/// Builds the step for a stage. Stages detect their own progress, so they are idempotent.
+pub(super) fn stage_step(
+    stage: Stage,
+    relocation: &Relocation,
+    undo: Undo,
+    timeout: Timeout,
+) -> Step {
+    Step {
+        when: When::Always,
+        requires: Vec::new(),
+        effect: relocate(stage, relocation),
+        applied_when: AppliedWhen::Idempotent,
+        ensures: Vec::new(),
+        undo,
+        timeout,
+    }
+}
+
+/// Binds the PVCs to the new volumes. This is the point of no return: once the member is scheduled
+/// on the target node, it may write there.
+fn swap_step(situation: &Situation<'_>, relocation: &Relocation, timeout: Timeout) -> Step {
+    let member = &relocation.member;
+    let why = match relocation.required_node() {
+        Some(target) if !relocation.is_in_place() => {
+            let source = &relocation.source.node.name;
+            let namespace = &situation.workload.meta.namespace;
+            let command = kubectl("uncordon {}", &[source]).and(kubectl(
+                "stateful migrate {} --to {} -n {}",
+                &[member, source, namespace],
+            ));
+            text!(
+                "new data exists only on {target}; the way back is {}",
+                command
+            )
+        }
+        Some(_) | None => text!(
+            "new data exists only on the new volume: migrate {member} back with its old class and \
+             size"
+        ),
+    };
+    let mut step = stage_step(
+        Stage::Swap,
+        relocation,
+        Undo::NotNeeded { why: String::new() },
+        timeout,
+    );
+    step.ensures.push(Check::Member(
+        member.clone(),
+        MemberIs::ScheduledOn {
+            to: relocation.required_node(),
+            claims: claim_refs(relocation),
+        },
+    ));
+
+    let by = Reversal {
+        effect: relocate(Stage::SwapBack, relocation),
+        applied_when: AppliedWhen::Idempotent,
+        ensures: Vec::new(),
+    };
+    step.undo = Undo::PointOfNoReturn {
+        by: Box::new(by),
+        why,
+    };
+    step
+}
+
+/// The start of the member with its new volumes.
+fn start(
+    situation: &Situation<'_>,
+    member: &MemberVolumes<'_>,
+    relocation: &Relocation,
+    rules: Phase,
+) -> Start {
+    let pod = &relocation.member;
+    let to = relocation.required_node();
+    let claims = claim_refs(relocation);
+    let is_scheduled = MemberIs::ScheduledOn {
+        to: to.clone(),
+        claims: claims.clone(),
+    };
+    let mut is_ready = Vec::new();
+    if member.reattached().next().is_some() {
+        is_ready.push(member.reattached_check(situation, to.clone()));
+    }
+    is_ready.push(Check::Member(
+        pod.clone(),
+        MemberIs::RunningOn { to, claims },
+    ));
+
+    let undo = Undo::NotNeeded {
+        why: format!("{pod} stays on {}", relocation.target.node.name),
+    };
+    let wait = stage_step(Stage::AwaitMember, relocation, undo, START_TIMEOUT);
+    Start {
+        is_new: vec![Check::Member(pod.clone(), is_scheduled)],
+        has_rejoined: health::after_move(situation, member),
+        ..Start::new(rules, wait, is_ready)
+    }
+}
+
+fn claim_refs(relocation: &Relocation) -> Vec<ObjectRef> {
+    relocation
+        .claims
+        .iter()
+        .map(|relocated| relocated.claim.clone())
+        .collect()
+}
+
+fn retained_notes(situation: &Situation<'_>, relocation: &Relocation) -> Vec<Text> {
+    let source = &relocation.source.node.name;
+    let place = if relocation.is_unpinned {
+        String::new()
+    } else {
+        format!(" on {source}")
+    };
+    let copied = relocation.claims.iter().map(|relocated| {
+        let new = relocated
+            .new
+            .as_ref()
+            .map(|new| format!(" to {} of StorageClass {}", quantity(new.bytes), new.class))
+            .unwrap_or_default();
+        text!(
+            "pvc/{} ({}) is copied{new}; its old volume pv/{} stays{place}, unused, until {} \
+             deletes it",
+            relocated.claim.name,
+            bytes(relocated.bytes),
+            relocated.volume.name,
+            situation.cleanup_command()
+        )
+    });
+    copied.collect()
+}
+
+/// Notes on the other members that run on the target node.
+pub(super) fn neighbour_notes(
+    situation: &Situation<'_>,
+    member: &MemberVolumes<'_>,
+    target: &str,
+) -> Vec<Text> {
+    let is_on_target = |row: &Row| row.node.as_ref().is_some_and(|node| node.0 == target);
+    let neighbours = situation
+        .database
+        .rows
+        .iter()
+        .filter(|row| !is_on_target(member.row) && is_on_target(row));
+    neighbours
+        .map(|row| {
+            text!(
+                "{} runs on {target} too: a failure of that node takes both down",
+                row.pod
+            )
+        })
+        .collect()
+}
+
+fn notes(
+    situation: &Situation<'_>,
+    member: &MemberVolumes<'_>,
+    relocation: &Relocation,
+) -> Vec<Text> {
+    reattach_notes(situation, member)
+        .into_iter()
+        .chain(neighbour_notes(
+            situation,
+            member,
+            &relocation.target.node.name,
+        ))
+        .chain(stays_cordoned_note(member))
+        .chain(restart_notes(situation, member))
+        .collect()
+}

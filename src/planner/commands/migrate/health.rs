@@ -1,0 +1,62 @@
+//! The checks with which a migration and its undo end.
+
+use super::MemberVolumes;
+use crate::analyze::facts::PodState;
+use crate::model::Verdict;
+use crate::plan::{Check, MemberIs, SetHas};
+use crate::planner::Situation;
+use crate::planner::parts::commits;
+use crate::planner::parts::downtime::Downtime;
+use crate::planner::parts::rejoined::has_rejoined;
+
+/// The checks that all members are ready, have caught up, and confirm commits again.
+pub(super) fn after_move(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Check> {
+    let mut checks = all_healthy(situation, member);
+    checks.extend(commits::check_after_restart(situation, &member.row.pod));
+    checks
+}
+
+/// The checks that the member is back on its old node. An undo does not wait for a member that did
+/// not work before, and accepts one that was promoted meanwhile.
+pub(super) fn after_undo(
+    situation: &Situation<'_>,
+    member: &MemberVolumes<'_>,
+    downtime: &Downtime<'_>,
+) -> Vec<Check> {
+    let pod = &member.row.pod;
+    let mut checks = downtime.rejoined_when().to_vec();
+    if checks.is_empty() && member.row.state == PodState::Ready {
+        if situation.engine.can_switch_over() {
+            checks.push(Check::Set(SetHas::ReadyPods(situation.workload.replicas)));
+            if has_rejoined(situation, pod) == Verdict::Holds {
+                checks.push(Check::Member(pod.clone(), MemberIs::Rejoined));
+            }
+        } else {
+            checks = all_healthy(situation, member);
+        }
+    }
+    checks
+        .into_iter()
+        .map(|check| unless_scaled_down(situation, check))
+        .collect()
+}
+
+/// An undo must remove the copy and the taint even if the member was scaled away, and never becomes
+/// ready.
+pub(super) fn unless_scaled_down(situation: &Situation<'_>, check: Check) -> Check {
+    let is_scaled_down = Check::Set(SetHas::FewerReplicas(situation.workload.replicas));
+    Check::Unless {
+        exception: Box::new(is_scaled_down),
+        check: Box::new(check),
+    }
+}
+
+fn all_healthy(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Check> {
+    let request = situation.maintenance_request(&member.row.pod);
+    let rejoined = situation
+        .with_answers(|answers| situation.engine.removal(answers, &request))
+        .rejoined_when;
+    std::iter::once(Check::Set(SetHas::ReadyPods(situation.workload.replicas)))
+        .chain(rejoined)
+        .collect()
+}

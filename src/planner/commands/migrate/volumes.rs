@@ -1,0 +1,369 @@
+//! A member with its PVCs, its PVs and its node.
+
+use std::borrow::Cow;
+
+use super::{Migrate, Strategy, fit, target};
+use crate::analyze::facts::Row;
+use crate::model::{
+    Attachment, Claim, Meta, Node, NodeName, Objection, Pod, PodName, Resource, Rule, Snapshot,
+    Uid, Volume,
+};
+use crate::plan::{Check, ObjectRef, PodIs, Relocation};
+use crate::planner::Situation;
+use crate::planner::parts::access;
+use crate::planner::parts::fence::check_volume_exists;
+
+/// The resources that every migration must be able to read.
+const REQUIRED_RESOURCES: [Resource; 5] = [
+    Resource::Pods,
+    Resource::Claims,
+    Resource::Volumes,
+    Resource::Classes,
+    Resource::Nodes,
+];
+
+/// The resources that are also needed to reattach volumes.
+const REQUIRED_TO_REATTACH: [Resource; 2] = [Resource::Attachments, Resource::CsiNodes];
+
+/// A member with its volumes and its node.
+pub(super) struct MemberVolumes<'a> {
+    pub(super) row: &'a Row,
+    pub(super) pod: ObjectRef,
+    pub(super) node: &'a Node,
+    pub(super) volumes: Vec<MemberVolume<'a>>,
+    /// Whether its new volumes are created on the same node.
+    pub(super) stays: bool,
+    /// Whether it is rebuilt without its node: it is fenced, has lost a PV, or that node is down.
+    /// `node` is then its target.
+    pub(super) is_absent: bool,
+}
+
+/// A PVC with its PV.
+pub(super) struct MemberVolume<'a> {
+    pub(super) template: &'a str,
+    pub(super) claim: &'a Claim,
+    /// A [`stand_in`] if the PV was deleted.
+    pub(super) volume: Cow<'a, Volume>,
+    /// The node to which the PV is pinned; `None` if other nodes can use it.
+    pub(super) pinned_to: Option<String>,
+    /// Whether the member gets a new volume for it.
+    pub(super) is_replaced: bool,
+    /// The StorageClass of the new volume.
+    pub(super) class: Option<String>,
+}
+
+impl MemberVolume<'_> {
+    pub(super) fn is_deleted(&self) -> bool {
+        self.volume.meta.uid.is_empty()
+    }
+}
+
+impl<'a> MemberVolumes<'a> {
+    /// Finds a member, and decides which of its volumes a request replaces, and where.
+    pub(super) fn for_request(
+        situation: &'a Situation<'a>,
+        name: &PodName,
+        request: &Migrate,
+    ) -> Result<Self, Objection> {
+        // Without the Nodes, the member would seem to have lost its own, and to fit on no other.
+        require_resources(situation.snapshot, &REQUIRED_RESOURCES)?;
+        if request.strategy != Strategy::Rebuild
+            && let Some(objection) = check_volume_exists(situation, name)
+        {
+            return Err(objection);
+        }
+
+        let is_lost = |node| !situation.node(node).is_some_and(Node::is_ready);
+        let is_absent = request.strategy == Strategy::Rebuild
+            && (situation.is_fenced(name)
+                || situation.is_kept_down_by_pod(name)
+                || is_down_without_volume(situation, name)
+                || situation.node_of(name).is_some_and(is_lost));
+        let is_rebuild = (request.may_stay && request.strategy == Strategy::Rebuild) || is_absent;
+        let adjusted = |mut member: Self| {
+            let node = member.node;
+            let can_stay = node.is_ready() && !node.unschedulable;
+            member.is_absent = is_absent;
+            let is_target = match &request.to {
+                Some(to) => *to == node.name(),
+                None => can_stay || !is_rebuild,
+            };
+            member.stays = is_absent || (request.may_stay && is_target);
+            for volume in &mut member.volumes {
+                let change = request
+                    .volume
+                    .as_ref()
+                    .filter(|change| change.template == volume.template);
+                volume.is_replaced = change.is_some()
+                    || (is_rebuild && node.is_ready())
+                    || (volume.is_replaced && !member.stays);
+                volume.class = change
+                    .and_then(|change| change.class.clone())
+                    .or(volume.class.take());
+            }
+            member
+        };
+        if !is_rebuild || (situation.node_of(name).is_some() && !is_absent) {
+            return Self::of(situation, name).map(adjusted);
+        }
+
+        // The member has no node to leave, so it is planned as if it stayed on its target.
+        let mut nodes: Vec<&Node> = situation
+            .snapshot
+            .nodes
+            .iter()
+            .filter(|node| request.to.as_ref().is_none_or(|to| *to == node.name()))
+            .collect();
+        let has_primary = |node: &Node| {
+            situation
+                .topology
+                .primaries()
+                .any(|primary| situation.node_of(&primary.pod) == Some(&node.name()))
+        };
+        nodes.sort_by_key(|node| (target::members_on(situation, node), has_primary(node)));
+        for node in nodes {
+            let member = adjusted(Self::on_node(situation, name, Some(&node.name()))?);
+            if fit::rejection_reasons(situation, &member, node).is_empty() {
+                return Ok(member);
+            }
+        }
+
+        Err(fit::unsuitable_nodes(
+            request.to.as_ref().map_or("all nodes", NodeName::as_str),
+            &format!("cannot run {name}"),
+        ))
+    }
+
+    /// Applies the decisions of a plan.
+    pub(super) fn apply(&mut self, relocation: &Relocation) {
+        self.stays = relocation.is_in_place();
+        for volume in &mut self.volumes {
+            let planned = relocation
+                .claims
+                .iter()
+                .find(|planned| planned.template == volume.template);
+            volume.is_replaced = planned.is_some();
+            volume.class = planned
+                .and_then(|planned| Some(planned.new.as_ref()?.class.clone()))
+                .or(volume.class.take());
+        }
+    }
+
+    /// See [`Relocation::is_unpinned`].
+    pub(super) fn is_unpinned(&self) -> bool {
+        self.stays
+            || self
+                .copied()
+                .any(|volume| volume.pinned_to.is_none() || volume.class != volume.claim.class)
+    }
+
+    /// Finds a member with its node. The volumes that are pinned to that node are replaced.
+    pub(super) fn of(situation: &'a Situation<'a>, member: &PodName) -> Result<Self, Objection> {
+        Self::on_node(situation, member, situation.node_of(member))
+    }
+
+    fn on_node(
+        situation: &'a Situation<'a>,
+        member: &PodName,
+        node: Option<&NodeName>,
+    ) -> Result<Self, Objection> {
+        let snapshot = situation.snapshot;
+        require_resources(snapshot, &REQUIRED_RESOURCES)?;
+        let row = situation
+            .database
+            .rows
+            .iter()
+            .find(|row| row.pod == *member && row.wanted);
+
+        // A fenced member may have no pod: with `OrderedReady`, none is created while a lower
+        // ordinal is down.
+        let cannot_start = situation.is_fenced(member) || is_down_without_volume(situation, member);
+        let future = cannot_start.then(|| ObjectRef {
+            name: member.to_string(),
+            uid: Uid::default(),
+        });
+        let pod = situation
+            .pod(member)
+            .map(|pod| ObjectRef::of(&pod.meta))
+            .or(future);
+        let current_node = node.and_then(|node| {
+            snapshot
+                .nodes
+                .iter()
+                .find(|found| found.meta.name == node.0)
+        });
+        let not_running = |reason: String| {
+            Rule::NotReady
+                .transient(reason)
+                .requirement("only running members can be migrated")
+        };
+        let Some(row) = row else {
+            return Err(not_running(format!(
+                "{member} is not in the range of the StatefulSet"
+            )));
+        };
+        let Some((pod, node)) = pod.zip(current_node) else {
+            return Err(not_running(format!("{member} is not scheduled on a node")));
+        };
+
+        let set = situation.workload;
+        let mut volumes = Vec::new();
+        for (template, name) in snapshot.own_claims(set, member) {
+            let bound = snapshot
+                .claims
+                .iter()
+                .find(|claim| claim.meta.namespace == set.meta.namespace && claim.meta.name == name)
+                .and_then(|claim| {
+                    if let Some(deleted) = stand_in(snapshot, claim) {
+                        return Some((claim, Cow::Owned(deleted)));
+                    }
+                    let volume = snapshot
+                        .volumes
+                        .iter()
+                        .find(|volume| volume.belongs_to(claim))?;
+                    let reference = volume.claim.as_ref()?;
+                    if reference.uid != claim.meta.uid && !volume.is_fenced() {
+                        return None;
+                    }
+                    Some((claim, Cow::Borrowed(volume)))
+                });
+            let Some((claim, volume)) = bound else {
+                let reason = format!("pvc/{name} is not bound to a PV that refers to it");
+                return Err(Rule::Claim
+                    .permanent(reason)
+                    .requirement("PVC and PV must refer to each other"));
+            };
+
+            let pinned_to = situation.pinned_node(&volume);
+            let is_replaced = pinned_to.is_some();
+            let class = claim.class.clone();
+            volumes.push(MemberVolume {
+                template,
+                claim,
+                volume,
+                pinned_to,
+                is_replaced,
+                class,
+            });
+        }
+
+        Ok(Self {
+            row,
+            pod,
+            node,
+            volumes,
+            stays: false,
+            is_absent: false,
+        })
+    }
+
+    /// Refuses if a volume is reattached, and the attachments are unknown.
+    pub(super) fn require_attachments(&self, situation: &Situation<'_>) -> Result<(), Objection> {
+        if self.reattached().next().is_none() {
+            return Ok(());
+        }
+        require_resources(situation.snapshot, &REQUIRED_TO_REATTACH)
+    }
+
+    /// The volumes that are copied.
+    pub(super) fn copied(&self) -> impl Iterator<Item = &MemberVolume<'a>> {
+        self.volumes.iter().filter(|volume| volume.is_replaced)
+    }
+
+    /// The volumes that are reattached.
+    pub(super) fn reattached(&self) -> impl Iterator<Item = &MemberVolume<'a>> {
+        self.volumes
+            .iter()
+            .filter(|volume| !volume.is_replaced && !self.stays)
+    }
+
+    /// Whether all volumes are reattached, so that nothing is copied.
+    pub(super) fn reattaches_all(&self) -> bool {
+        !self.volumes.is_empty() && self.copied().next().is_none()
+    }
+
+    /// The attachment of a volume to the member's node. Some kinds of volumes are mounted without
+    /// being attached.
+    pub(super) fn attachment<'s>(
+        &self,
+        situation: &'s Situation<'_>,
+        volume: &MemberVolume<'_>,
+    ) -> Option<&'s Attachment> {
+        let is_match = |attachment: &&Attachment| {
+            attachment.volume.as_ref() == Some(&volume.volume.name())
+                && attachment.node == self.node.name()
+        };
+        situation.snapshot.attachments.iter().find(is_match)
+    }
+
+    /// The check that the member's volumes are detached from its old node, and attached to the new
+    /// one.
+    pub(super) fn reattached_check(
+        &self,
+        situation: &Situation<'_>,
+        to: Option<NodeName>,
+    ) -> Check {
+        let attached = self
+            .reattached()
+            .filter(|volume| self.attachment(situation, volume).is_some());
+        Check::Pod(
+            self.pod.clone(),
+            PodIs::Reattached {
+                from: ObjectRef::of(&self.node.meta),
+                to,
+                volumes: attached
+                    .map(|member_volume| ObjectRef::of(&member_volume.volume.meta))
+                    .collect(),
+            },
+        )
+    }
+}
+
+/// Describes the deleted PV of a `Lost` PVC; `None` for any other PVC. It has no uid, so no step
+/// takes a later PV of that name for it.
+fn stand_in(snapshot: &Snapshot, claim: &Claim) -> Option<Volume> {
+    let name = claim.volume.as_ref()?;
+    if claim.phase != "Lost" || snapshot.volumes.iter().any(|volume| volume.name() == *name) {
+        return None;
+    }
+    let class = snapshot
+        .classes
+        .iter()
+        .find(|class| Some(&class.meta.name) == claim.class.as_ref());
+    let policy = class.map_or("Retain", |class| class.reclaim_policy.as_str());
+    Some(Volume {
+        meta: Meta {
+            name: name.to_string(),
+            ..Meta::default()
+        },
+        reclaim_policy: policy.to_owned(),
+        ..Volume::default()
+    })
+}
+
+/// Whether a member serves no clients, and no new pod of it can start because a PV was deleted.
+fn is_down_without_volume(situation: &Situation<'_>, member: &PodName) -> bool {
+    if situation.pod(member).is_some_and(Pod::is_ready) {
+        return false;
+    }
+    let snapshot = situation.snapshot;
+    for (_, name) in snapshot.own_claims(situation.workload, member) {
+        let claim = snapshot.claims.iter().find(|claim| {
+            claim.meta.namespace == *situation.namespace() && claim.meta.name == name
+        });
+        if claim.is_some_and(|claim| stand_in(snapshot, claim).is_some()) {
+            return true;
+        }
+    }
+    false
+}
+
+/// Refuses if one of these resources could not be read.
+fn require_resources(snapshot: &Snapshot, needed: &[Resource]) -> Result<(), Objection> {
+    for resource in needed {
+        if let Some(gap) = snapshot.gap(*resource) {
+            return Err(access::not_read(gap));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,315 @@
+//! Reasons not to restart a member now.
+
+use super::{Restart, database_objections, member, rollout};
+use crate::analyze::broken_reason;
+use crate::analyze::facts::{PodState, Row};
+use crate::model::{
+    Code, Known, Objection, ObjectionKind, PodName, Role, Rule, SyncState, Verdict, Workload,
+};
+use crate::phrase::{kubectl, text};
+use crate::plan::RestartKind;
+use crate::planner::Situation;
+use crate::planner::parts::crash_loop::is_server_down;
+use crate::planner::parts::rejoined::{has_rejoined, is_ready};
+use crate::planner::parts::role_reset::{
+    check_template_of_primary, declare_hint, has_template_of_replicas, role_may_change,
+    start_script,
+};
+use crate::planner::parts::stop::{Disruption, check_restart, may_stop};
+use crate::planner::parts::{downtime, rejected_login};
+
+/// Whether a primary is not the member that templates with fixed roles make the primary.
+pub(super) fn has_moved(situation: &Situation<'_>, primary: &Row) -> bool {
+    let set = situation.set_of(primary.pod.as_str());
+    primary.ordinal != set.first_ordinal || has_template_of_replicas(situation, &primary.pod)
+}
+
+/// Whether a pod is replaced because it does not work. It need not wait for the other members,
+/// which may depend on it.
+pub(super) fn is_repair(situation: &Situation<'_>, restart: &Restart, row: &Row) -> bool {
+    let kind = restart.rolling.kind;
+    kind == RestartKind::Member
+        || ((kind.is_rollout() || kind == RestartKind::Expansion) && !works(situation, row))
+}
+
+/// Whether a member is ready, and is not outside of its cluster.
+pub(super) fn works(situation: &Situation<'_>, row: &Row) -> bool {
+    let is_outside = row.role == Known::Value(Role::Detached)
+        && has_rejoined(situation, &row.pod) != Verdict::Holds;
+    row.state == PodState::Ready && !is_outside
+}
+
+/// The reasons against continuing a rolling restart with any member.
+pub(in crate::planner) fn check_database(
+    situation: &Situation<'_>,
+    restart: &Restart,
+) -> Vec<Objection> {
+    let mut found = database_objections(situation, restart);
+    found.extend(rollout::check_still_held(situation, restart));
+    found
+}
+
+/// The reasons against continuing it with this member.
+pub(in crate::planner) fn check_next(
+    situation: &Situation<'_>,
+    restart: &Restart,
+    row: &Row,
+) -> Vec<Objection> {
+    let mut found = Vec::new();
+    if !is_repair(situation, restart, row) {
+        found.extend(check_members(situation, restart, Some(&row.pod)));
+    }
+    found.extend(check_member(situation, row, false));
+    found
+}
+
+/// Objects to each member that is not ready and in sync.
+pub(super) fn check_members(
+    situation: &Situation<'_>,
+    restart: &Restart,
+    except: Option<&PodName>,
+) -> Vec<Objection> {
+    let rule = "all members must be ready and in sync first";
+    let status = situation.command("status", "");
+    // A comparison of two members does not show which one is wrong.
+    let mut causes = situation.database.causes();
+    if situation.topology.has_manual_roles()
+        && let Some(split) = causes.find(|cause| {
+            matches!(
+                cause.code,
+                Code::TwoPrimaries | Code::SeparateCluster | Code::DataDirectoryShared
+            )
+        })
+    {
+        let hint = text!("{} shows what to do", status);
+        return vec![
+            Rule::TwoPrimaries
+                .permanent(split.message())
+                .requirement(rule)
+                .fix(hint),
+        ];
+    }
+
+    let check = |row: &Row| {
+        let Objection {
+            kind, reason: why, ..
+        } = is_ready(row)
+            .objection()
+            .or_else(|| has_rejoined(situation, &row.pod).objection())?;
+        let is_broken = situation
+            .pod(&row.pod)
+            .and_then(|pod| broken_reason(pod, situation.snapshot.taken_at))
+            .is_some();
+        let kind = if is_broken && kind == ObjectionKind::Transient {
+            ObjectionKind::Permanent
+        } else {
+            kind
+        };
+        let hint = match rollout::stuck_hint(situation, restart, row) {
+            Some(hint) if is_broken => hint,
+            _ if rejected_login::is_rejected(situation, &row.pod) => text!(
+                "if its pod has an old password, restart it alone: {}",
+                kubectl(
+                    "stateful restart {} --allow unknown-role,downtime -n {}",
+                    &[&row.pod, situation.namespace()]
+                )
+            ),
+            Some(_) | None => text!("wait, or find the cause with {}", status),
+        };
+        Some(Rule::MemberDown.objection(kind, why).fix(hint))
+    };
+    let members = situation
+        .database
+        .rows
+        .iter()
+        .filter(|row| row.wanted && Some(&row.pod) != except);
+
+    members
+        .filter_map(check)
+        .chain(
+            situation
+                .statefulsets()
+                .filter_map(|set| check_available(situation, set)),
+        )
+        .collect()
+}
+
+/// Objects while a pod has been ready for less than `minReadySeconds`. It uses the count of the
+/// controller, because clocks may differ.
+fn check_available(situation: &Situation<'_>, set: &Workload) -> Option<Objection> {
+    let pods = set
+        .ordinals()
+        .filter_map(|ordinal| situation.pod(&set.pod_name(ordinal)));
+    let name = &set.meta.name;
+    let seconds = set.min_ready_seconds;
+    if seconds == 0 || pods.filter(|pod| pod.is_ready()).count() <= set.status.available as usize {
+        return None;
+    }
+    let reason = format!(
+        "a pod of statefulset/{name} has been ready for less than {seconds} s (minReadySeconds)"
+    );
+    Some(
+        Rule::NotReady
+            .transient(reason)
+            .requirement("a new pod may still fail")
+            .fix("wait, then run the command again"),
+    )
+}
+
+/// The reasons against stopping a member. `is_demoted_first` leaves out those that apply only to a
+/// primary.
+pub(super) fn check_member(
+    situation: &Situation<'_>,
+    row: &Row,
+    is_demoted_first: bool,
+) -> Vec<Objection> {
+    let mut found = check_stop(situation, row, Disruption::Restart, is_demoted_first);
+    rejected_login::permit_restart(situation, &row.pod, &mut found);
+    found
+}
+
+/// Like [`check_member`], whatever follows the stop.
+pub(in crate::planner) fn check_stop(
+    situation: &Situation<'_>,
+    row: &Row,
+    how: Disruption,
+    is_demoted_first: bool,
+) -> Vec<Objection> {
+    let mut found = may_stop(situation, row, how, is_demoted_first);
+    if row.state == PodState::Ready {
+        found.extend(downtime::objections(situation, &row.pod));
+    } else if row.role.value().is_none() {
+        found.extend(check_unresponsive(situation, row));
+    }
+    found
+}
+
+/// Whether a ready member is refused until it reports its role. Advice on its start script would
+/// be based on a guess of that role.
+pub(super) fn awaits_role(row: &Row, objections: &[Objection]) -> bool {
+    row.state == PodState::Ready
+        && row.role.value().is_none()
+        && objections
+            .iter()
+            .any(|objection| objection.rule == Rule::RoleUnknown)
+}
+
+/// Refuses if a start script may give a member its first role again. Many make the first ordinal
+/// the primary at every start, and their text cannot be judged.
+pub(super) fn check_start_script(
+    situation: &Situation<'_>,
+    restart: &Restart,
+    row: &Row,
+    has_switchover: bool,
+) -> Option<Objection> {
+    let has_manual_roles =
+        situation.topology.has_manual_roles() && situation.topology.upstream.is_none();
+    let set = situation.set_of(row.pod.as_str());
+    let primaries = || situation.topology.primaries();
+    let may_be_primary = match row.role.value() {
+        Some(role) => *role == Role::Primary && !has_switchover,
+        None => primaries().next().is_none(),
+    };
+    let is_first = row.ordinal == set.first_ordinal;
+    let was_primary =
+        row.role.value().is_none() && restart.rolling.last_promoted.as_ref() == Some(&row.pod);
+    if has_manual_roles && was_primary && !may_be_primary {
+        return Some(role_may_change(
+            &row.pod,
+            "it was promoted last, and may start as a second primary",
+        ));
+    }
+
+    // `SAFE` has the risks of replicas in another StatefulSet than the primary.
+    let is_beside_primary =
+        primaries().any(|primary| set.ordinal_of(primary.pod.as_str()).is_some());
+    let has_other_role = if may_be_primary {
+        has_moved(situation, row)
+    } else {
+        is_first && is_beside_primary
+    };
+    if !has_manual_roles || !has_other_role || situation.is_alone() || set.keeps_role() {
+        return None;
+    }
+
+    if may_be_primary && let Some(objection) = check_template_of_primary(situation, &row.pod) {
+        return Some(objection);
+    }
+    let script = start_script(situation, set)?;
+    Some(role_may_change(&row.pod, &script).fix(declare_hint(set)))
+}
+
+/// Refuses a template that changes how the server starts, even if the cluster repairs members by
+/// itself: a member that has resynced outside of its PVC looks healthy. An only member has no role
+/// to lose, and keeps its PVC, so its plan has a note instead.
+pub(super) fn check_new_template(
+    situation: &Situation<'_>,
+    restart: &Restart,
+) -> Option<Objection> {
+    if !restart.rolling.changes_startup || situation.is_alone() {
+        return None;
+    }
+    let reason = "the new template may change a command, a volume, a port or the data directory";
+    let objection = Rule::RoleReset
+        .permanent(reason)
+        .requirement("each member must keep its data, role and clients");
+    Some(objection.fix("check the differences above, then override, first with --canary"))
+}
+
+/// Whether the database has one member, and no ready pod of it is to be replaced. No template can
+/// then cause an outage or a second primary.
+pub(super) fn is_only_member_down(situation: &Situation<'_>, restart: &Restart) -> bool {
+    let pending = restart.pending(situation);
+    situation.is_alone() && pending.iter().all(|row| row.state != PodState::Ready)
+}
+
+/// The checks of a member that is neither ready nor responds. It may be the primary, or may have
+/// been.
+fn check_unresponsive(situation: &Situation<'_>, row: &Row) -> Vec<Objection> {
+    let mut found = Vec::new();
+    let findings = &situation.database.findings;
+    for finding in findings.iter().filter(|finding| {
+        matches!(
+            finding.code,
+            Code::FormerPrimary | Code::PrimaryRestartsEmpty
+        )
+    }) {
+        let status = situation.command("status", "");
+        let objection = Rule::History
+            .permanent(finding.message())
+            .requirement(finding.why.without_flags());
+        found.push(objection.fix(text!("{} shows what to do first", status)));
+    }
+
+    // Its memory is lost already, and no other member follows it.
+    if situation.is_alone() && is_server_down(situation, &row.pod) {
+        return found;
+    }
+
+    let has_primary = situation.topology.primaries().next().is_some();
+    let hint = "make sure that its PVC has its latest data: in an append-only file, or saved at a \
+                clean shutdown";
+    if !has_primary && let Some(objection) = check_restart(situation, &row.pod) {
+        found.push(objection.fix(hint));
+    }
+    if matches!(row.sync, Some(SyncState::Sync | SyncState::Quorum)) {
+        let reason = format!(
+            "{} still confirms commits as a synchronous replica",
+            row.pod
+        );
+        found.push(Rule::SyncStandby.transient(reason));
+    }
+
+    // Without automatic failover, replicas have no votes.
+    if member::is_running(situation, row) && !(has_primary && situation.topology.has_manual_roles())
+    {
+        let reason = format!(
+            "{} runs, but its role is unknown ({})",
+            row.pod,
+            row.role.why().unwrap_or_default()
+        );
+        let rule = "it may still serve clients, vote, or be recovering its data";
+        found.push(Rule::RoleUnconfirmed.unknown(reason).requirement(rule));
+    }
+    found
+}

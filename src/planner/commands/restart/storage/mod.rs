@@ -1,0 +1,246 @@
+//! Plans larger volumes, and another `volumeClaimTemplate`.
+//!
+//! A change of the volumes is a rolling restart with two more actions: the expansion of the PVCs
+//! first, and the recreation of the StatefulSet last.
+
+mod expansion;
+mod fit;
+
+use super::{Action, Restart, Schedule};
+use crate::model::{Claim, ClaimTemplate, Objection, PodName, Rule};
+use crate::phrase::{Text, list, quantity, text};
+use crate::plan::{RestartKind, StorageChange};
+use crate::planner::Situation;
+use crate::planner::parts::objections::{
+    check_not_deleting, check_operator, check_recreatable, check_required_reads,
+};
+pub(in crate::planner) use expansion::{has_grown, is_expanded, needs_remount, plan_expansion};
+pub use fit::{check_fit, usage_probe};
+
+fn template<'a>(situation: &Situation<'a>, storage: &StorageChange) -> Option<&'a ClaimTemplate> {
+    situation
+        .workload
+        .claim_templates
+        .iter()
+        .find(|template| template.name == storage.volume.template)
+}
+
+/// The PVC of an ordinal, if the change applies to its StatefulSet.
+fn claim_of<'a>(
+    situation: &Situation<'a>,
+    storage: &StorageChange,
+    member: &PodName,
+) -> Option<&'a Claim> {
+    let set = situation.set_of(member.as_str());
+    if set.name() != storage.set {
+        return None;
+    }
+    let (_, name) = set
+        .claims_of(member)
+        .into_iter()
+        .find(|(volume, _)| *volume == storage.volume.template)?;
+    situation
+        .snapshot
+        .claims
+        .iter()
+        .find(|claim| claim.meta.namespace == set.meta.namespace && claim.meta.name == name)
+}
+
+fn orphaned_claims<'a>(situation: &Situation<'a>, storage: &StorageChange) -> Vec<&'a Claim> {
+    let orphaned = situation
+        .database
+        .orphaned_claims
+        .iter()
+        .filter_map(|orphan| {
+            claim_of(
+                situation,
+                storage,
+                &situation.workload.pod_name(orphan.ordinal),
+            )
+            .filter(|claim| claim.name() == orphan.claim.name)
+        });
+    orphaned.collect()
+}
+
+/// The members of the StatefulSet: ready replicas first, from the highest ordinal.
+pub(in crate::planner) fn members(situation: &Situation<'_>) -> Vec<PodName> {
+    let set = situation.workload;
+    let mut members: Vec<PodName> = set
+        .ordinals()
+        .rev()
+        .map(|ordinal| set.pod_name(ordinal))
+        .collect();
+    members.sort_by_key(|member| {
+        (
+            situation.is_primary(member),
+            !situation
+                .pod(member)
+                .is_some_and(crate::model::Pod::is_ready),
+        )
+    });
+    members
+}
+
+fn is_changed(storage: &StorageChange, claim: &Claim) -> bool {
+    storage.volume.is_met(
+        claim.requested_bytes.min(claim.capacity_bytes),
+        claim.class.as_ref(),
+    )
+}
+
+/// Whether the volume of a member still has its old class or size.
+pub(in crate::planner) fn needs_copy(
+    situation: &Situation<'_>,
+    storage: &StorageChange,
+    member: &PodName,
+) -> bool {
+    claim_of(situation, storage, member).is_some_and(|claim| !is_changed(storage, claim))
+}
+
+/// Lists the remaining actions; `pod_actions` returns those for the members that must restart.
+pub(in crate::planner) fn outline(
+    situation: &Situation<'_>,
+    restart: &Restart,
+    storage: &StorageChange,
+    pod_actions: impl FnOnce() -> Result<Schedule, Vec<Objection>>,
+) -> Result<Schedule, Vec<Objection>> {
+    let is_expansion = restart.rolling.kind == RestartKind::Expansion;
+    let recreates = !storage.keeps_template
+        && template(situation, storage)
+            .is_some_and(|old| !storage.volume.is_met(old.size_bytes, old.class.as_ref()));
+    let mut objections = check_required_reads(situation);
+    objections.extend(check_not_deleting(situation));
+    objections.extend(check_operator(situation, "the volumes", |owner| {
+        owner.volumes.clone()
+    }));
+    if is_expansion {
+        objections.extend(expansion::objections(situation, storage));
+    }
+    if recreates {
+        for mut objection in check_recreatable(situation) {
+            if is_expansion {
+                let alternative = "--only-pvcs expands the volumes without the template";
+                objection.fix = Some(match objection.fix {
+                    Some(hint) => text!("{}; {alternative}", hint),
+                    None => alternative.into(),
+                });
+            }
+            objections.push(objection);
+        }
+    }
+
+    let mut accepted = restart.overrides.accept(objections)?;
+    let expands = is_expansion && !expansion::remaining(situation, storage).is_empty();
+    let mut actions = if expands {
+        vec![Action::Expand]
+    } else {
+        let schedule = pod_actions()?;
+        accepted.extend(schedule.accepted);
+        schedule.actions
+    };
+    let remounted = members(situation)
+        .into_iter()
+        .find(|member| needs_remount(situation, storage, member));
+    if let Some(member) = remounted
+        && is_expansion
+        && actions.is_empty()
+    {
+        let reason = format!("the file system of {member} has not grown after its restart");
+        return Err(vec![
+            Rule::Resize
+                .transient(reason)
+                .requirement("all volumes must have the new size"),
+        ]);
+    }
+
+    if recreates {
+        actions.push(Action::Recreate);
+    }
+    Ok(Schedule { actions, accepted })
+}
+
+/// What the user must know or do after a change of the volumes.
+pub fn storage_notes(
+    situation: &Situation<'_>,
+    kind: RestartKind,
+    storage: &StorageChange,
+) -> Vec<Text> {
+    let set = situation.workload;
+    let volume = &storage.volume;
+    let is_skipped = |claim: &&Claim| {
+        !is_changed(storage, claim)
+            && (kind == RestartKind::Migration
+                || expansion::check_claim(situation, storage, claim).is_some())
+    };
+    let skipped = orphaned_claims(situation, storage)
+        .into_iter()
+        .filter(is_skipped);
+    let mut notes: Vec<Text> = skipped
+        .map(|claim| text!("the orphaned pvc/{} is not changed", claim.meta.name))
+        .collect();
+    if kind == RestartKind::Migration {
+        let finish = situation.cleanup_command();
+        notes.push(text!("old volumes are kept until {}", finish));
+        notes.extend(volume.class.iter().map(|class| {
+            text!("if the volumes of {class} are local, they pin the members to nodes")
+        }));
+    }
+
+    let values = |prefix: &String| {
+        let size = volume
+            .bytes
+            .map(|bytes| format!("{prefix}.size={}", quantity(bytes)));
+        list(
+            &size
+                .into_iter()
+                .chain(
+                    volume
+                        .class
+                        .iter()
+                        .map(|class| format!("{prefix}.storageClass={class}")),
+                )
+                .collect::<Vec<_>>(),
+        )
+    };
+    let field = match set
+        .plain_claims
+        .iter()
+        .find(|(name, _)| *name == volume.template)
+    {
+        Some((_, claim)) => format!("{volume} for pvc/{claim}"),
+        None => format!("{volume} for volumeClaimTemplate {}", volume.template),
+    };
+    notes.push(
+        match situation
+            .database
+            .head
+            .owner
+            .as_ref()
+            .filter(|owner| owner.is_gitops)
+        {
+            _ if storage.keeps_template => {
+                "the template is not changed: a new member gets a volume as before".into()
+            }
+            Some(owner) if owner.reverts => {
+                text!(
+                    "{}: set {field} in {}",
+                    owner.title,
+                    owner.instead.as_deref().unwrap_or("its source")
+                )
+            }
+            Some(owner) => {
+                let usual = match &owner.volumes {
+                    Some(prefix) if set.claim_templates.len() == 1 => {
+                        format!(" (usually {})", values(prefix))
+                    }
+                    Some(_) | None => String::new(),
+                };
+                text!("Helm: set {volume} in the values{usual}; an upgrade with the old ones fails")
+            }
+            None => {
+                text!("if there is a manifest, set {field} there: applying the old one fails")
+            }
+        },
+    );
+    notes
+}

@@ -1,0 +1,93 @@
+//! The member and the command of `exec`.
+
+use crate::model::{ContainerName, Known, Member, PodName, Role};
+use crate::phrase::few;
+use crate::planner::Situation;
+
+/// The member that accepts writes: the primary or leader, or else any peer.
+///
+/// # Errors
+/// If there is none, or there are several primaries.
+pub fn primary(situation: &Situation<'_>) -> Result<PodName, String> {
+    let topology = &situation.topology;
+    let primaries: Vec<_> = topology.primaries().map(|member| &member.pod).collect();
+    if primaries.len() > 1 {
+        return Err(format!(
+            "{} has several primaries: {}",
+            situation.display(),
+            few(&primaries)
+        ));
+    }
+
+    let serving = topology
+        .leaders()
+        .chain(topology.serving())
+        .next()
+        .map(|member| &member.pod);
+    let only = if let [only] = &situation.database.rows[..] {
+        Some(&only.pod)
+    } else {
+        None
+    };
+    serving
+        .or(only)
+        .cloned()
+        .ok_or_else(|| format!("{} has no known primary", situation.display()))
+}
+
+/// The replica with the least lag, or a peer that is not the leader.
+///
+/// # Errors
+/// If none replicates.
+pub fn replica(situation: &Situation<'_>) -> Result<PodName, String> {
+    let follows = |member: &&Member| {
+        matches!(member.role, Known::Value(Role::Replica | Role::Peer))
+            && !member.is_leader
+            && !member.replay_paused
+            && member.receiving != Some(Known::Value(false))
+    };
+    let lag = |member: &&Member| {
+        let measured = member
+            .lag
+            .as_ref()
+            .map_or([None; 2], |lag| [lag.bytes.value(), lag.delay_ms.value()]);
+        measured.map(|amount| amount.copied().unwrap_or(u64::MAX))
+    };
+    let best = situation
+        .topology
+        .members
+        .iter()
+        .filter(follows)
+        .min_by_key(lag);
+    best.map(|member| member.pod.clone())
+        .ok_or_else(|| format!("{} has no working replica", situation.display()))
+}
+
+/// A command in a member.
+pub struct Session {
+    pub role: Option<Role>,
+    pub container: ContainerName,
+    pub argv: Vec<String>,
+}
+
+/// Runs the user's words, or without any the engine's client; `None` if they name no program and no
+/// client is known.
+pub fn open(situation: &Situation<'_>, member: &PodName, words: &[String]) -> Option<Session> {
+    let container = situation.container_of(member);
+    let set = situation.set_of(member.as_str());
+    let is_program = words.first().is_some_and(|word| !word.starts_with('-'));
+    let argv = match situation.engine.exec_command(set, &container, words) {
+        Some(argv) => argv,
+        None if is_program => words.to_vec(),
+        None => return None,
+    };
+    let role = situation
+        .topology
+        .member(member)
+        .and_then(|member| member.role.value().copied());
+    Some(Session {
+        role,
+        container,
+        argv,
+    })
+}

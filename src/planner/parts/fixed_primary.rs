@@ -1,0 +1,72 @@
+//! Whether the installation ties the role of the primary to one name. If so, `promote` exchanges
+//! volumes, and the other commands stop the primary without a switchover.
+
+use super::clients::{check_route, governing};
+use super::members::is_first_ordinal;
+use super::{pooler, role_reset};
+use crate::model::{Objection, Overrides, PodName};
+use crate::planner::Situation;
+use crate::planner::situation::pod_or_template;
+
+/// Why the installation allows no other primary than this one, whatever the state of its members
+/// is.
+pub(crate) fn why_primary_stays(
+    situation: &Situation<'_>,
+    primary: &PodName,
+    overrides: &Overrides,
+) -> Option<String> {
+    let has_others = situation
+        .database
+        .rows
+        .iter()
+        .any(|row| row.wanted && row.pod != *primary);
+    // Another manager may promote a member while the primary is down.
+    if !situation.topology.has_manual_roles() || !has_others || situation.other_manager().is_some()
+    {
+        return None;
+    }
+    let reasons = overrides.remaining(check_other_primary(situation, primary, None));
+    reasons.into_iter().next().map(|why| why.reason)
+}
+
+/// Why no other member can be the primary in this installation, whatever the state of its members
+/// is. Empty if one can.
+pub(crate) fn check_other_primary(
+    situation: &Situation<'_>,
+    primary: &PodName,
+    successor: Option<&PodName>,
+) -> Vec<Objection> {
+    let mut reasons = Vec::from_iter(role_reset::check_fixed_roles(situation));
+
+    if let Some(route) = situation.routes.to(primary).value() {
+        let pod = pod_or_template(situation, primary);
+        reasons.extend(check_route(situation, route, &pod));
+        reasons.extend(governing::check_names(situation, route, &pod, successor));
+    }
+    reasons.extend(pooler::check_follow(situation, primary));
+
+    // A start script that sets roles makes the first ordinal the primary. If another member has
+    // that role, there is no such script.
+    let set = situation.set_of(primary.as_str());
+    if is_first_ordinal(situation, primary) {
+        let members = situation
+            .database
+            .rows
+            .iter()
+            .filter(|row| row.wanted)
+            .map(|row| &row.pod);
+        let changes_role =
+            |pod: &&PodName| *pod == primary || successor.is_none_or(|successor| *pod == successor);
+        reasons.extend(role_reset::check_roles_last(
+            situation,
+            members.filter(changes_role),
+        ));
+    }
+
+    if let Some(promoter) = &situation.engine.promoter {
+        reasons.extend(
+            situation.with_answers(|answers| (promoter.why_primary_stays)(answers, set, primary)),
+        );
+    }
+    reasons
+}

@@ -1,0 +1,106 @@
+//! The steps that keep a member down during a run.
+
+use crate::analyze::start_failure;
+use crate::model::{PodManagement, PodName, Snapshot};
+use crate::plan::{AppliedWhen, Check, Effect, Step, Undo};
+use crate::planner::{START_TIMEOUT, Situation};
+
+/// Holds a member before its pod is stopped. The undo waits for `rejoined_when`.
+pub(crate) fn hold(member: &PodName, rejoined_when: Vec<Check>) -> Step {
+    let undo = Undo::by(
+        release(member).effect,
+        AppliedWhen::Idempotent,
+        rejoined_when,
+    );
+    Step::idempotent(
+        Effect::Hold {
+            member: member.clone(),
+        },
+        undo,
+        START_TIMEOUT,
+    )
+}
+
+/// Lets a member start, and does not wait for it.
+pub(crate) fn release(member: &PodName) -> Step {
+    let undo = Undo::NotNeeded {
+        why: "a hold is temporary".to_owned(),
+    };
+    Step::idempotent(
+        Effect::Release {
+            member: member.clone(),
+            awaits_node: false,
+        },
+        undo,
+        START_TIMEOUT,
+    )
+}
+
+/// Lets a member start with other volumes, and waits for `started_when`.
+pub(crate) fn start(member: &PodName, started_when: Vec<Check>) -> Step {
+    Step {
+        effect: Effect::Release {
+            member: member.clone(),
+            awaits_node: true,
+        },
+        ensures: started_when,
+        ..release(member)
+    }
+}
+
+/// Whether the controller may wait for a lower ordinal before it creates the next pod of a member.
+/// Older controllers stop at a held pod even with `Parallel`, such as the one `held_by_plan`.
+pub(crate) fn may_wait_for_lower_ordinal(
+    situation: &Situation<'_>,
+    member: &PodName,
+    held_by_plan: Option<&PodName>,
+) -> bool {
+    let set = situation.set_of(member.as_str());
+    let Some(ordinal) = set.ordinal_of(member.as_str()) else {
+        return false;
+    };
+    if set.pod_management == PodManagement::OrderedReady {
+        return ordinal > set.first_ordinal;
+    }
+    (set.first_ordinal..ordinal).any(|lower| {
+        let name = set.pod_name(lower);
+        held_by_plan == Some(&name)
+            || situation
+                .pod(&name)
+                .is_some_and(|pod| pod.is_held() || pod.is_fenced())
+    })
+}
+
+/// Why the pod of a released member can never start on its node, although a new one could.
+pub fn why_pod_must_be_replaced(
+    snapshot: &Snapshot,
+    member: &PodName,
+    node: &str,
+) -> Option<String> {
+    let set = snapshot
+        .workloads
+        .iter()
+        .find(|set| set.has_member(member.as_str()))?;
+    let pod = snapshot
+        .pods_of(&[set])
+        .into_iter()
+        .find(|pod| pod.name() == *member)?;
+
+    // After a restart of the API server, the scheduler may still know the old volumes.
+    if pod.phase == "Pending"
+        && let Some(volume) = snapshot.volume_out_of_reach(member, node)
+    {
+        return Some(format!("node/{node} cannot mount pv/{}", volume.meta.name));
+    }
+
+    // The controller does not replace a failing pod when its template is corrected.
+    let next_revision = if set.is_held_by_partition(set.ordinal_of(member.as_str())?) {
+        &set.status.current_revision
+    } else {
+        &set.status.update_revision
+    };
+    if start_failure(pod).is_some() && pod.revision() != Some(next_revision.as_str()) {
+        return Some("it fails, and its template has changed".to_owned());
+    }
+    None
+}

@@ -1,0 +1,7 @@
+//! Serves a run whose plan is stored. A check may repeat the rules of any command, so these modules
+//! are above the commands.
+
+pub(super) mod checks;
+pub(super) mod dead_node;
+pub(super) mod scope;
+pub(super) mod undo;
