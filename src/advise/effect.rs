@@ -236,8 +236,8 @@ fn replace_pod(snapshot: &mut Snapshot, name: &str) -> Result<(), String> {
             set.pod_name(lower)
         ));
     }
-    let is_held = set.is_held_by_partition(ordinal);
-    let revision = if is_held {
+    let is_kept = set.is_below_partition(ordinal);
+    let revision = if is_kept {
         &set.status.current_revision
     } else {
         &set.status.update_revision

@@ -300,7 +300,7 @@ impl Checker<'_> {
                     now,
                 )))
             }
-            Request::HoldRollout(_) => {
+            Request::FreezeRollout(_) => {
                 let rolling = planner::select_pods(&situation, RestartKind::Canary, None, None);
                 Some(rollout_objections(
                     &situation,

@@ -13,11 +13,11 @@ use super::encoding::Encoding;
 use super::{ArchiveError, memory};
 use crate::wire::JsonPosition;
 
-/// The maximum size of YAML or UTF-16, which is held in memory as a whole.
+/// The maximum size of YAML or UTF-16, which is kept in memory as a whole.
 const MAX_TEXT_BYTES: u64 = 256 << 20;
 
 /// The memory for JSON that is parsed but not passed on yet: usually one item of a list.
-const MAX_HELD_BYTES: usize = 512 << 20;
+const MAX_USED_BYTES: usize = 512 << 20;
 
 /// The keys and values of the YAML that is parsed at once.
 const MAX_YAML_NODES: usize = 2_000_000;
@@ -129,16 +129,16 @@ fn read_json(
     add: &mut dyn FnMut(Value),
 ) -> Result<(), ArchiveError> {
     let before = input.lines;
-    let held = &Cell::new(0);
+    let used = &Cell::new(0);
     let input = Metered {
         input,
         position: JsonPosition::Structure,
-        held,
+        used,
     };
-    Document { add, held }
+    Document { add, used }
         .deserialize(&mut serde_json::Deserializer::from_reader(input))
         .map_err(|error| {
-            let fault = if held.get() > MAX_HELD_BYTES {
+            let fault = if used.get() > MAX_USED_BYTES {
                 "has an object that is too large"
             } else if error.is_eof() || error.is_io() {
                 "is cut off"
@@ -184,22 +184,22 @@ impl Read for Counted<'_> {
     }
 }
 
-/// Adds the memory that JSON will take to `held`, and fails before the parser allocates too much.
+/// Adds the memory that JSON will take to `used`, and fails before the parser allocates too much.
 struct Metered<'a, R> {
     input: R,
     position: JsonPosition,
-    held: &'a Cell<usize>,
+    used: &'a Cell<usize>,
 }
 
 impl<R: Read> Read for Metered<'_, R> {
     fn read(&mut self, buffer: &mut [u8]) -> std::io::Result<usize> {
-        if self.held.get() > MAX_HELD_BYTES {
+        if self.used.get() > MAX_USED_BYTES {
             return Err(std::io::ErrorKind::OutOfMemory.into());
         }
         let length = self.input.read(buffer)?;
         for &byte in &buffer[..length] {
-            self.held
-                .set(self.held.get() + memory::of_byte(self.position, byte));
+            self.used
+                .set(self.used.get() + memory::of_byte(self.position, byte));
             self.position = self.position.after(byte);
         }
         Ok(length)
@@ -311,8 +311,8 @@ impl Yaml {
                 ));
             }
         };
-        let held = &Cell::new(0);
-        Document { add, held }
+        let used = &Cell::new(0);
+        Document { add, used }
             .deserialize(document)
             .map_err(|_| invalid(1))
     }
@@ -336,12 +336,12 @@ fn key_of(line: &str) -> Option<&str> {
     (is_field && value.chars().next().is_none_or(char::is_whitespace)).then_some(key)
 }
 
-/// Reads an object, or the items of a list one by one, so that a list is never held in memory as a
+/// Reads an object, or the items of a list one by one, so that a list is never kept in memory as a
 /// whole.
 struct Document<'a> {
     add: &'a mut dyn FnMut(Value),
     /// The memory of the values that were parsed, and not passed to `add`.
-    held: &'a Cell<usize>,
+    used: &'a Cell<usize>,
 }
 
 impl<'de> DeserializeSeed<'de> for Document<'_> {
@@ -364,26 +364,26 @@ impl<'de> Visitor<'de> for Document<'_> {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<(), A::Error> {
-        let mut held_before = self.held.get();
+        let mut used_before = self.used.get();
         while let Some(item) = items.next_element::<Value>()? {
-            self.held.set(held_before);
+            self.used.set(used_before);
             if item["items"].is_array() {
                 Document {
                     add: &mut *self.add,
-                    held: self.held,
+                    used: self.used,
                 }
                 .deserialize(item)
                 .map_err(serde::de::Error::custom)?;
             } else {
                 (self.add)(item);
             }
-            held_before = self.held.get();
+            used_before = self.used.get();
         }
         Ok(())
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
-        let Self { add, held } = self;
+        let Self { add, used } = self;
         let (mut fields, mut untyped) = (Map::new(), None::<Vec<Value>>);
         while let Some(field) = map.next_key::<String>()? {
             if field != "items" {
@@ -397,13 +397,13 @@ impl<'de> Visitor<'de> for Document<'_> {
                 if is_typed || item["kind"].is_string() {
                     add(typed(item, &fields));
                 } else {
-                    held.set(held.get() + memory::of_value(&item));
+                    used.set(used.get() + memory::of_value(&item));
                     untyped.push(item);
                 }
             };
             map.next_value_seed(Document {
                 add: &mut add_item,
-                held,
+                used,
             })?;
         }
         match untyped {

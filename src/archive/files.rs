@@ -14,7 +14,7 @@ use super::ArchiveError;
 /// kept.
 const MAX_BYTES: u64 = 4 << 30;
 
-/// A zip file has its index at the end, so it is held in memory.
+/// A zip file has its index at the end, so it is kept in memory.
 const MAX_ZIP_BYTES: u64 = 512 << 20;
 
 /// The number of files and directories.

@@ -76,7 +76,7 @@ pub struct Cluster {
     used_nodes: ownership::UsedNodes,
     former_nodes: ownership::FormerNodes,
     warnings: RefCell<Vec<String>>,
-    has_route_held: Cell<bool>,
+    has_route_lasted: Cell<bool>,
 }
 
 /// The requests so far.
@@ -115,7 +115,7 @@ impl Cluster {
             used_nodes: ownership::UsedNodes::default(),
             former_nodes: ownership::FormerNodes::default(),
             warnings: RefCell::default(),
-            has_route_held: Cell::default(),
+            has_route_lasted: Cell::default(),
             idle_shells: exec::IdleShells::default(),
             timeouts: exec::RecentTimeouts::default(),
             passwords: exec::SharedPasswords::default(),
@@ -146,7 +146,7 @@ impl Cluster {
             used_nodes: ownership::UsedNodes::default(),
             former_nodes: ownership::FormerNodes::default(),
             warnings: RefCell::default(),
-            has_route_held: Cell::default(),
+            has_route_lasted: Cell::default(),
             idle_shells: exec::IdleShells::default(),
             timeouts: exec::RecentTimeouts::default(),
             passwords: exec::SharedPasswords::default(),
@@ -167,12 +167,12 @@ impl Cluster {
 
     /// Records that an early route has lasted until its pod was ready. A process that has not seen
     /// this must assume a second pause.
-    pub(crate) fn note_route_held(&self) {
-        self.has_route_held.set(true);
+    pub(crate) fn note_route_lasted(&self) {
+        self.has_route_lasted.set(true);
     }
 
-    pub(crate) fn take_route_held(&self) -> bool {
-        self.has_route_held.take()
+    pub(crate) fn take_route_lasted(&self) -> bool {
+        self.has_route_lasted.take()
     }
 
     fn client(&self) -> Client {

@@ -369,7 +369,7 @@ impl Job<'_> {
         }
 
         let is_outdated = new.status.updated < new.status.replicas;
-        if new.is_rollout_held() && is_outdated && plan.rolling().is_none() {
+        if new.is_rollout_frozen() && is_outdated && plan.rolling().is_none() {
             let rollout = kubectl("stateful rollout {} -n {}", &[name, self.namespace]);
             let message = format!(
                 "statefulset/{name} is recreated, but a webhook or another user changed its pod \

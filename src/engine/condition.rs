@@ -101,7 +101,7 @@ mod tests {
 
     impl Condition for WithId<State> {
         fn judge(&self, _: &str, _: &ProbeAnswers<'_>) -> Verdict {
-            Verdict::Holds
+            Verdict::Passes
         }
     }
 

@@ -497,7 +497,7 @@ impl PromotionRequest<'_> {
     }
 }
 
-/// A step that only waits until a check holds.
+/// A step that only waits until a check passes.
 pub(crate) fn wait_until(check: Check, timeout: Timeout) -> Step {
     let effect = Effect::Wait {
         description: format!("wait until {check}"),

@@ -220,7 +220,7 @@ pub enum Rejoin {
     PrepareVolumes(Box<HelperTask>),
     /// Its volumes cannot be prepared, so this step demotes it as soon as it responds.
     DemoteOnReturn(Box<Step>),
-    /// Its failover manager demotes it, and this check then holds.
+    /// Its failover manager demotes it, and this check then passes.
     ByFailoverManager(Check),
 }
 

@@ -4,7 +4,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::condition::Condition;
-use super::removal::holds_if;
+use super::removal::passes_if;
 use super::{HelperTask, MemberServer, ProbeAnswers};
 use crate::model::{ContainerSpec, Objection, PodName, Verdict};
 use crate::plan::{Check, Effect};
@@ -129,13 +129,13 @@ impl Condition for Recovering {
     fn judge(&self, pod: &str, answers: &ProbeAnswers<'_>) -> Verdict {
         let mut serving = answers.topology.serving();
         match self {
-            Self::NobodyServes => serving.next().map_or(Verdict::Holds, |member| {
+            Self::NobodyServes => serving.next().map_or(Verdict::Passes, |member| {
                 Verdict::broken(format!("{} accepts writes again", member.pod))
             }),
-            Self::HasRole => holds_if(answers.topology.has_role(&pod.into()), || {
+            Self::HasRole => passes_if(answers.topology.has_role(&pod.into()), || {
                 format!("{pod} does not respond yet")
             }),
-            Self::Serves => holds_if(serving.any(|member| member.pod.as_str() == pod), || {
+            Self::Serves => passes_if(serving.any(|member| member.pod.as_str() == pod), || {
                 format!("{pod} accepts no writes yet")
             }),
         }

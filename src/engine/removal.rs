@@ -141,7 +141,7 @@ impl ClusterAdmin<'_> {
     }
 }
 
-/// An undo that is done when `done` holds, like [`Step::observed`].
+/// An undo that is done when `done` passes, like [`Step::observed`].
 pub(crate) fn observed_undo(effect: Effect, done: Check) -> Undo {
     Undo::by(effect, AppliedWhen::Observed(done.clone()), vec![done])
 }
@@ -337,9 +337,9 @@ pub(crate) fn current_objections<'a>(
 }
 
 /// The verdict of a single condition.
-pub(crate) fn holds_if(holds: bool, why: impl FnOnce() -> String) -> Verdict {
-    if holds {
-        Verdict::Holds
+pub(crate) fn passes_if(passes: bool, why: impl FnOnce() -> String) -> Verdict {
+    if passes {
+        Verdict::Passes
     } else {
         Verdict::not_yet(why())
     }
@@ -348,7 +348,7 @@ pub(crate) fn holds_if(holds: bool, why: impl FnOnce() -> String) -> Verdict {
 /// The verdict of a condition that no element is left: "3 queues still on mq-2", with their number.
 pub(crate) fn none_remaining(left: usize, noun: &str, state: &str) -> Verdict {
     if left == 0 {
-        return Verdict::Holds;
+        return Verdict::Passes;
     }
     let measure = u64::try_from(left).ok().map(|left| Measure {
         remaining: left,

@@ -4,7 +4,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::condition::Condition;
-use super::removal::holds_if;
+use super::removal::passes_if;
 use super::{MemberServer, ProbeAnswers};
 use crate::model::{Objection, Verdict, Workload};
 use crate::phrase::Text;
@@ -101,7 +101,7 @@ impl Condition for Leadership {
         let [leader] = leaders[..] else {
             return Verdict::not_yet("no single member is known to be elected");
         };
-        holds_if(
+        passes_if(
             (leader.pod.as_str() == pod) == matches!(self, Self::Leads),
             || format!("{} is elected", leader.pod),
         )

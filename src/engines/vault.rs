@@ -545,7 +545,10 @@ mod tests {
             "\"node_id\": \"vault-2\"",
             "\"node_id\": \"vault-3\"",
         );
-        assert_eq!(judge(&ENGINE, &pods()[..2], &without, left), Verdict::Holds);
+        assert_eq!(
+            judge(&ENGINE, &pods()[..2], &without, left),
+            Verdict::Passes
+        );
     }
 
     #[test]

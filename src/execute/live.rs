@@ -208,8 +208,8 @@ impl<'a> LiveCluster<'a> {
             Effect::Annotate { key, value } => {
                 Ok(statefulset::annotate(cluster, workload, key, value, mode).await?)
             }
-            Effect::HoldRollout { set, held } => {
-                Ok(rollout::hold(cluster, set, *held, mode).await?)
+            Effect::FreezeRollout { set, frozen } => {
+                Ok(rollout::freeze(cluster, set, *frozen, mode).await?)
             }
             Effect::SetTemplate { set, from, to } => {
                 Ok(rollout::set_template(cluster, set, from, to, mode).await?)
@@ -836,7 +836,7 @@ impl<'a> LiveCluster<'a> {
         command_output(self.cluster, &command.pod, outcome)
     }
 
-    /// Pipes the output of one command into another one. It may be a secret, so it is only held in
+    /// Pipes the output of one command into another one. It may be a secret, so it is only kept in
     /// memory.
     async fn pipe(&self, from: &Process, into: &ExecRequest<'_>) -> Result<(), SendError> {
         let text = self

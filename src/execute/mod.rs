@@ -627,7 +627,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             .roles_checked
             .is_none_or(|stopwatch| stopwatch.elapsed() > ROLES_KNOWN_FOR.unsigned_abs());
         if is_due && let Some(phase) = self.plan.phase_of(index) {
-            phase.holds_after_resume.clone()
+            phase.invariants_after_resume.clone()
         } else {
             Vec::new()
         }
@@ -840,7 +840,7 @@ pub async fn first_step_blocker(
     }
     if first.when == When::UnlessApplied
         && let AppliedWhen::Observed(check) = &first.applied_when
-        && evaluate(slice::from_ref(check)).await? == Verdict::Holds
+        && evaluate(slice::from_ref(check)).await? == Verdict::Passes
     {
         return Ok(None);
     }

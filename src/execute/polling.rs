@@ -66,7 +66,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             let observed = self.read_with_retries(&wait, read).await?;
             let why = match &observed {
                 Ok(snapshot) => match self.judge(check, snapshot) {
-                    Verdict::Holds => return Ok(Applied::Yes),
+                    Verdict::Passes => return Ok(Applied::Yes),
                     Verdict::Fails(objection) if objection.kind == ObjectionKind::Unknown => {
                         objection.reason
                     }
@@ -85,7 +85,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
     }
 
     /// Waits until all checks hold. Without checks, nothing is read. The wait also ends if
-    /// `applied_when` holds: an earlier attempt may take effect late, and make its own
+    /// `applied_when` passes: an earlier attempt may take effect late, and make its own
     /// preconditions false.
     pub(super) async fn wait_until(
         &mut self,
@@ -125,7 +125,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
                 }
                 Ok(snapshot)
                     if applied_when
-                        .is_some_and(|check| self.judge(check, snapshot) == Verdict::Holds) =>
+                        .is_some_and(|check| self.judge(check, snapshot) == Verdict::Passes) =>
                 {
                     return Ok(Applied::Yes);
                 }
@@ -133,7 +133,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
                 Err(error) => Verdict::unknown(error.to_string()),
             };
             match verdict {
-                Verdict::Holds => return Ok(Applied::No),
+                Verdict::Passes => return Ok(Applied::No),
                 Verdict::Fails(objection) if objection.is_lasting() => {
                     return Err(StopReason::Failed {
                         step: index,
@@ -161,7 +161,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
 
     /// Pauses until a check that needs only the API server may hold, or the other checks are no
     /// longer current. A probe may start a JVM in every member, and the wait cannot end before this
-    /// check holds.
+    /// check passes.
     async fn wait_without_probes(
         &mut self,
         wait: &mut Wait,

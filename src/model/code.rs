@@ -267,7 +267,7 @@ pub enum Code {
     WritesToReplica,
     /// A Service for writes selects no ready pod, although there is a primary.
     WritesUnrouted,
-    /// A connection pooler holds its clients.
+    /// A connection pooler has paused its clients.
     PoolerPaused,
     /// A connection pooler or proxy does not lead to the primary.
     PoolerMisrouted,

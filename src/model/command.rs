@@ -120,7 +120,7 @@ pub enum Request {
         set: WorkloadName,
         revision: Option<String>,
     },
-    HoldRollout(WorkloadName),
+    FreezeRollout(WorkloadName),
     /// Stops a member, and runs `command` on its volumes; without one, a shell. Its words are
     /// quoted when they are printed. `copy` adds `--copy`, which `--yes` does not imply.
     Debug {
@@ -343,7 +343,7 @@ impl Request {
             Self::Cleanup(_) => "cleanup",
             Self::ScaleDown { .. } => "scale-down",
             Self::Resize { .. } | Self::ResizeMemory { .. } => "resize",
-            Self::Rollout { .. } | Self::HoldRollout(_) => "rollout",
+            Self::Rollout { .. } | Self::FreezeRollout(_) => "rollout",
             Self::Debug { .. } => "debug",
             Self::Resume(_) => "resume",
             Self::Undo(_) => "undo",
@@ -409,7 +409,7 @@ impl Request {
                 set,
                 revision: Some(revision),
             } => command("rollout {} --to-revision {}", &[set, revision]),
-            Self::HoldRollout(set) => command("rollout {} --hold", &[set]),
+            Self::FreezeRollout(set) => command("rollout {} --hold", &[set]),
             Self::Debug {
                 pod, image, copy, ..
             } => {
@@ -464,7 +464,7 @@ impl Request {
                 set,
                 revision: Some(revision),
             } => format!("return {set} to revision {revision}"),
-            Self::HoldRollout(set) => format!("hold the rollout of {set}"),
+            Self::FreezeRollout(set) => format!("freeze the rollout of {set}"),
             Self::Debug { pod, .. } => format!("stop {pod}, and repair its files"),
             Self::Resume(_) => "complete the run".to_owned(),
             Self::Undo(_) => "revert the run".to_owned(),

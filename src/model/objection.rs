@@ -223,7 +223,7 @@ impl ToText for Objection {
 /// The result of a check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    Holds,
+    Passes,
     Fails(Objection),
 }
 
@@ -277,7 +277,7 @@ impl FromIterator<Objection> for Verdict {
         objections
             .into_iter()
             .min_by_key(|objection| objection.kind)
-            .map_or(Self::Holds, Self::Fails)
+            .map_or(Self::Passes, Self::Fails)
     }
 }
 

@@ -278,7 +278,7 @@ impl Workload {
 
     /// Whether the partition of a rolling update keeps an ordinal on the old revision. It counts
     /// from the first ordinal.
-    pub fn is_held_by_partition(&self, ordinal: u32) -> bool {
+    pub fn is_below_partition(&self, ordinal: u32) -> bool {
         matches!(
             self.update,
             UpdateStrategy::RollingUpdate { partition, .. }
@@ -287,7 +287,7 @@ impl Workload {
     }
 
     /// Whether `rollout` has set `OnDelete`, and has not restored the update strategy yet.
-    pub fn is_rollout_held(&self) -> bool {
+    pub fn is_rollout_frozen(&self) -> bool {
         self.update == UpdateStrategy::OnDelete
             && self.meta.annotations.contains_key(STRATEGY_ANNOTATION)
     }

@@ -31,7 +31,7 @@ pub enum Check {
     Roles(RolesHave),
     Safe(SafeTo),
     Engine(EngineCheck),
-    /// A check that no longer applies once its exception holds.
+    /// A check that no longer applies once its exception passes.
     Unless {
         exception: Box<Self>,
         check: Box<Self>,
@@ -60,9 +60,9 @@ pub enum SetHas {
     /// No deletion timestamp.
     NoDeletion,
     /// `OnDelete` with its own update strategy saved, or that strategy back.
-    Hold {
+    Freeze {
         set: WorkloadRef,
-        held: bool,
+        frozen: bool,
     },
     /// A template with the `ControllerRevision` of this name.
     Revision {
@@ -221,17 +221,17 @@ pub enum RouteIs {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum RolesHave {
-    /// This primary. Always holds if a failover manager assigns the roles.
+    /// This primary. Always passes if a failover manager assigns the roles.
     Primary(PodName),
     /// A primary other than this member, which therefore has only replicated data.
     PrimaryOtherThan(PodName),
-    /// No other member that reports to be the primary. Always holds if there are shards.
+    /// No other member that reports to be the primary. Always passes if there are shards.
     NoPrimaryExcept {
         pods: Vec<PodName>,
-        /// Whether it also holds if a failover manager assigns the roles.
+        /// Whether it also passes if a failover manager assigns the roles.
         unless_managed: bool,
     },
-    /// No successor of a primary that was stopped, so that it can start again. Also holds once it
+    /// No successor of a primary that was stopped, so that it can start again. Also passes once it
     /// responds.
     NoSuccessorOf(PodName),
     /// A primary among these members, or else no other member that may accept writes.

@@ -39,7 +39,7 @@ pub enum Effect {
         operation: Operation,
     },
     /// Pipes the output of a command into a command in another pod. It may be a secret, so it is
-    /// only held in memory.
+    /// only kept in memory.
     Pipe {
         /// The command that writes the output.
         from: Process,
@@ -70,7 +70,7 @@ pub enum Effect {
         description: String,
     },
     /// Runs commands in connection poolers, all at the same time, and repeats them while one
-    /// reports `again`. A pooler whose pod is gone holds no clients, and is skipped.
+    /// reports `again`. A pooler whose pod is gone has no clients, and is skipped.
     Poolers {
         commands: Vec<Process>,
         description: String,
@@ -119,12 +119,12 @@ pub enum Effect {
     },
     /// Sets the update strategy of a StatefulSet to `OnDelete` and saves its own in an annotation,
     /// or restores that.
-    HoldRollout {
+    FreezeRollout {
         set: WorkloadRef,
         /// Whether to set `OnDelete`.
-        held: bool,
+        frozen: bool,
     },
-    /// Replaces the pod template of a held StatefulSet with that of one of its revisions.
+    /// Replaces the pod template of a frozen StatefulSet with that of one of its revisions.
     SetTemplate {
         set: WorkloadRef,
         /// The revision that the template must have.
@@ -292,7 +292,7 @@ pub struct HelperPod {
     /// The command that it runs. It may start once [`HELPER_INPUT`] exists.
     pub operation: Operation,
     /// The command whose output is written to [`HELPER_INPUT`]; it may be a secret, so it is only
-    /// held in memory.
+    /// kept in memory.
     pub input: Option<Process>,
     /// Whether its report, or else its failure, is recorded on the first PVC of the member.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -366,14 +366,14 @@ impl std::fmt::Display for Effect {
                 pod, key, to: None, ..
             } => write!(f, "remove label {key} from {}", pod.name),
             Self::Annotate { key, .. } => write!(f, "annotate the StatefulSet with {key}"),
-            Self::HoldRollout { set, held: true } => {
+            Self::FreezeRollout { set, frozen: true } => {
                 write!(
                     f,
                     "set OnDelete on statefulset/{}, so that no pod restarts by itself",
                     set.name
                 )
             }
-            Self::HoldRollout { set, held: false } => {
+            Self::FreezeRollout { set, frozen: false } => {
                 write!(f, "restore the update strategy of statefulset/{}", set.name)
             }
             Self::SetTemplate { set, to, .. } => {
@@ -503,7 +503,7 @@ impl std::fmt::Display for Effect {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum AppliedWhen {
-    /// It was applied if this check holds, and was not if it does not.
+    /// It was applied if this check passes, and was not if it does not.
     Observed(Check),
     /// Sending it again does no harm.
     Idempotent,
@@ -616,7 +616,7 @@ impl Effect {
             | Self::RunHelperPod(_) => self.operations().into_iter().map(|(pod, _)| pod).collect(),
             Self::SetReplicas { .. }
             | Self::Annotate { .. }
-            | Self::HoldRollout { .. }
+            | Self::FreezeRollout { .. }
             | Self::SetTemplate { .. }
             | Self::DeleteClaim { .. }
             | Self::Resize(_)
@@ -667,7 +667,7 @@ impl Effect {
                 Permission::new("patch", "", "pods"),
             ],
             Self::Annotate { .. } => vec![Permission::new("patch", "apps", "statefulsets")],
-            Self::HoldRollout { .. } | Self::SetTemplate { .. } => ["get", "patch"]
+            Self::FreezeRollout { .. } | Self::SetTemplate { .. } => ["get", "patch"]
                 .map(|verb| Permission::new(verb, "apps", "statefulsets"))
                 .to_vec(),
             Self::DeleteClaim { .. } => {

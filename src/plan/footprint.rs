@@ -312,7 +312,7 @@ impl Effect {
             Self::SetReplicas { .. }
             | Self::Label { .. }
             | Self::Annotate { .. }
-            | Self::HoldRollout { .. }
+            | Self::FreezeRollout { .. }
             | Self::SetTemplate { .. }
             | Self::Resize(
                 ResizeEffect::Recreate(..)

@@ -216,7 +216,7 @@ pub enum Goal {
     /// Keep the controller from replacing pods, or let it do so again.
     Rollout {
         /// Whether the update strategy is `OnDelete` afterwards.
-        held: bool,
+        frozen: bool,
     },
     /// Change sizes without replacing a pod.
     Resize(Resized),
@@ -350,8 +350,8 @@ impl std::fmt::Display for Goal {
             Self::Cordon { node } => write!(f, "cordon {node}"),
             Self::Evict { pod, moves: true } => write!(f, "move {pod}"),
             Self::Evict { pod, moves: false } => write!(f, "stop {pod}"),
-            Self::Rollout { held: true } => write!(f, "hold rollout"),
-            Self::Rollout { held: false } => write!(f, "end rollout"),
+            Self::Rollout { frozen: true } => write!(f, "freeze rollout"),
+            Self::Rollout { frozen: false } => write!(f, "end rollout"),
             Self::Resize(Resized::Volumes) => write!(f, "expand volumes"),
             Self::Resize(Resized::Template) => write!(f, "recreate StatefulSet"),
             Self::Resize(Resized::Containers) => write!(f, "resize containers"),

@@ -228,8 +228,8 @@ fn violation(rule: Rule) -> String {
 fn reword_phase(phase: &mut Phase) {
     let Phase {
         steps,
-        holds,
-        holds_after_resume,
+        invariants,
+        invariants_after_resume,
         undo,
         outage: _,
         ends_pause: _,
@@ -260,7 +260,12 @@ fn reword_phase(phase: &mut Phase) {
     {
         reword_step(step);
     }
-    for checks in [holds, holds_after_resume, requires, requires_if_finished] {
+    for checks in [
+        invariants,
+        invariants_after_resume,
+        requires,
+        requires_if_finished,
+    ] {
         checks.iter_mut().for_each(reword_check);
     }
     for (rule, why) in risks {
@@ -356,7 +361,7 @@ fn reword_effect(effect: &mut Effect) {
         | Effect::Label { .. }
         | Effect::EarlyRoute { .. }
         | Effect::Annotate { .. }
-        | Effect::HoldRollout { .. }
+        | Effect::FreezeRollout { .. }
         | Effect::SetTemplate { .. }
         | Effect::Resize(_)
         | Effect::SnapshotClaims { .. }

@@ -21,13 +21,12 @@ pub struct Phase {
     /// them as long as steps run without delay, and checks them again after a `resume`, a long wait
     /// or a suspend.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub holds: Vec<Check>,
+    pub invariants: Vec<Check>,
     /// Checks that run only once a person has had the time to change the database. They wait for a
     /// response from every member, so running them before each step would let a failed member
     /// prolong an outage.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    #[serde(rename = "holdsAfterAbsence")] // the key in stored journals and in `-o json`
-    pub holds_after_resume: Vec<Check>,
+    pub invariants_after_resume: Vec<Check>,
     #[serde(skip_serializing_if = "is_default")]
     pub outage: Option<Outage>,
     #[serde(skip_serializing_if = "is_default")]
@@ -169,9 +168,9 @@ impl Phase {
         }
     }
 
-    /// Adds checks to [`Self::holds`].
-    pub fn holding(mut self, checks: impl IntoIterator<Item = Check>) -> Self {
-        self.holds.extend(checks);
+    /// Adds checks to [`Self::invariants`].
+    pub fn relying_on(mut self, checks: impl IntoIterator<Item = Check>) -> Self {
+        self.invariants.extend(checks);
         self
     }
 }
@@ -270,7 +269,7 @@ impl Plan {
             }
         }
         if let Some(phase) = self.phase_of(index) {
-            checks.extend_from_slice(&phase.holds);
+            checks.extend_from_slice(&phase.invariants);
         }
         checks
     }

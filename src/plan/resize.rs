@@ -166,7 +166,7 @@ pub enum ResizeEffect {
         /// The new values.
         to: Resources,
     },
-    /// Changes the pod template of a held StatefulSet, and labels each pod with the new revision
+    /// Changes the pod template of a frozen StatefulSet, and labels each pod with the new revision
     /// once it has these values.
     PodTemplate {
         container: ContainerName,

@@ -35,7 +35,7 @@ pub enum JournalEvent {
     /// The effect of a step is about to be sent. If no entry follows, it may or may not have been
     /// applied.
     Began { step: usize },
-    /// A step is done: its effect was applied, and its expected result holds.
+    /// A step is done: its effect was applied, and its expected result was seen.
     Done { step: usize },
     /// A step failed.
     Failed { step: usize, why: String },

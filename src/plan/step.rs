@@ -50,7 +50,7 @@ impl Step {
         }
     }
 
-    /// Creates a step that is done when `done` holds. The same check tells a later run that the
+    /// Creates a step that is done when `done` passes. The same check tells a later run that the
     /// effect was applied.
     pub fn observed(effect: Effect, done: Check, undo: Undo, timeout: Timeout) -> Self {
         Self {

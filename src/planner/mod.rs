@@ -37,7 +37,7 @@ pub use commands::restart::{
 pub use commands::scale::down::{ScaleDown, scale_down};
 pub use commands::scale::up::{ScaleUp, scale_up};
 pub use commands::{adopt, debug, drain, session};
-pub use parts::gitops::rollout_hold_note;
+pub use parts::gitops::rollout_freeze_note;
 pub use parts::hold::why_pod_must_be_replaced;
 pub use parts::pooler::can_pause_clients;
 pub use parts::rejoined::out_of_sync;

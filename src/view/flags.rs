@@ -281,8 +281,8 @@ impl AddFlags for Phase {
         let Self {
             steps,
             undo,
-            holds: _,
-            holds_after_resume: _,
+            invariants: _,
+            invariants_after_resume: _,
             outage: _,
             is_batch: _,
             on_failure: _,

@@ -424,7 +424,7 @@ async fn sweep(
 /// The effects that need no scenario.
 const NOT_SIMULATED: [&str; 9] = [
     // The simulation has no revisions and no CSI drivers: `tests/scenes` has these.
-    "HoldRollout",
+    "FreezeRollout",
     "SetTemplate",
     "Resize",
     "SnapshotClaims",

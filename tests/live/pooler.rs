@@ -295,7 +295,7 @@ fn no_transaction_fails_in_a_switchover_of_patroni() {
 }
 
 #[test]
-fn a_fallback_holds_the_first_client_of_a_database() {
+fn a_fallback_pauses_the_first_client_of_a_database() {
     let db = Database::start(POSTGRES, "fallback");
     let namespace = &db.namespace;
     start_pooler(namespace, &[("postgres = host", "* = host")]);

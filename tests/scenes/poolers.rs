@@ -149,7 +149,7 @@ fn a_database_is_not_healthy_if_no_write_passes_pgpool() {
 }
 
 #[test]
-fn a_fallback_without_clients_is_paused_unless_that_would_hold_those_of_another_server() {
+fn a_fallback_without_clients_is_paused_unless_that_would_pause_those_of_another_server() {
     let with_fallback = |others: &str| {
         with_sidecar(format!(
             "== databases\nname\thost\tport\n\

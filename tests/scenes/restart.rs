@@ -270,7 +270,7 @@ fn a_member_that_does_not_return_stops_the_restart_and_blocks_no_repair() {
 }
 
 #[test]
-fn a_hold_is_not_undone_while_that_would_restart_pods() {
+fn a_freeze_is_not_undone_while_that_would_restart_pods() {
     let scene = three_members();
     scene
         .run(&["rollout", "q", "--hold", "--yes"])
@@ -316,7 +316,7 @@ fn a_hold_is_not_undone_while_that_would_restart_pods() {
 }
 
 #[test]
-fn on_delete_that_another_user_has_set_since_the_hold_is_kept() {
+fn on_delete_that_another_user_has_set_since_the_freeze_is_kept() {
     let scene = changed_template();
     scene
         .run(&["rollout", "q", "--hold", "--yes"])
@@ -585,7 +585,7 @@ fn the_primary_of_mongodb_hands_over_before_its_restart() {
     scene.exec(move |_, call| {
         let mut primary = elected.lock().unwrap();
         if let Some(first) = call.args().first() {
-            *primary = usize::from(*first == "hold");
+            *primary = usize::from(*first == "freeze");
             return prints("done");
         }
         // The members swap their recordings, and their names in them.

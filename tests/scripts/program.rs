@@ -398,7 +398,7 @@ impl StatefulSet {
             format!(
                 "{:?}",
                 verdicts
-                    .filter(|verdict| *verdict != Verdict::Holds)
+                    .filter(|verdict| *verdict != Verdict::Passes)
                     .collect::<Vec<_>>()
             )
         })

@@ -17,7 +17,7 @@ pub(super) fn predict(update: &Update<'_>) -> Vec<Prediction> {
     if !update.new_spec.sets("replicas") {
         new.replicas = update.old.replicas;
     }
-    if !update.new_spec.sets("updateStrategy") && update.old.is_rollout_held() {
+    if !update.new_spec.sets("updateStrategy") && update.old.is_rollout_frozen() {
         new.update = UpdateStrategy::OnDelete;
     }
     let found = [
@@ -28,7 +28,7 @@ pub(super) fn predict(update: &Update<'_>) -> Vec<Prediction> {
     found.into_iter().flatten().collect()
 }
 
-/// The members of `set`, from the highest ordinal, for which `is_listed` holds.
+/// The members of `set`, from the highest ordinal, for which `is_listed` is true.
 fn members(set: &Workload, is_listed: impl Fn(u32) -> bool) -> Vec<PodName> {
     let ordinals = set
         .ordinals()
@@ -118,7 +118,7 @@ fn restarted(update: &Update<'_>, new: &Workload) -> Option<Prediction> {
         revision: None,
     });
     let restarted = members(old, |ordinal| {
-        new.ordinals().contains(&ordinal) && !new.is_held_by_partition(ordinal)
+        new.ordinals().contains(&ordinal) && !new.is_below_partition(ordinal)
     });
     if new.update == UpdateStrategy::OnDelete || restarted.is_empty() {
         let finding = note("the pod template changes, but no pod restarts by itself".to_owned());
@@ -150,15 +150,15 @@ fn restarted(update: &Update<'_>, new: &Workload) -> Option<Prediction> {
         return Some(finding);
     }
 
-    // An upgrade that sets the strategy ends a hold, or fails on it.
+    // An upgrade that sets the strategy ends a freeze, or fails on it.
     Some(if update.new_spec.sets("updateStrategy") {
         let action = "to restart by roles, upgrade with the updateStrategy OnDelete; then";
         finding.option(action, rollout)
     } else {
-        let hold = running.plugin(Request::HoldRollout(old.name()));
+        let freeze = running.plugin(Request::FreezeRollout(old.name()));
         finding.option(
-            "to restart by roles, hold them, upgrade, and run `rollout`",
-            hold,
+            "to restart by roles, freeze them, upgrade, and run `rollout`",
+            freeze,
         )
     })
 }

@@ -1,4 +1,4 @@
-//! Where a volume can be used: its node affinity held against the nodes.
+//! Where a volume can be used: its node affinity compared with the nodes.
 
 use std::collections::HashMap;
 
@@ -184,14 +184,14 @@ impl<'a> NodeIndex<'a> {
             .iter()
             .find(|field| field.operator == "In" && field.key == "metadata.name");
         let by_label = term.labels.iter().find(|label| label.operator == "In");
-        let holds = move |node: &&Node| term.matches(node);
+        let matches_term = move |node: &&Node| term.matches(node);
         match (by_name, by_label) {
             (Some(field), _) => Box::new(
                 field
                     .values
                     .iter()
                     .filter_map(|name| self.get(name))
-                    .filter(holds),
+                    .filter(matches_term),
             ),
             (None, Some(label)) => Box::new(
                 label
@@ -199,9 +199,9 @@ impl<'a> NodeIndex<'a> {
                     .iter()
                     .flat_map(|value| self.with_label(&label.key, value))
                     .copied()
-                    .filter(holds),
+                    .filter(matches_term),
             ),
-            (None, None) => Box::new(self.all.iter().filter(holds)),
+            (None, None) => Box::new(self.all.iter().filter(matches_term)),
         }
     }
 }

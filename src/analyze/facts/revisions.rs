@@ -33,7 +33,7 @@ pub(crate) fn rollout(context: &SetContext<'_>) -> Rollout {
     };
     if outdated
         .iter()
-        .all(|entry| context.workload.is_held_by_partition(entry.ordinal))
+        .all(|entry| context.workload.is_below_partition(entry.ordinal))
     {
         return Rollout::Partitioned {
             updated,
@@ -68,7 +68,7 @@ pub(crate) fn is_outdated(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>
 /// Whether a pod would get the current template if it were deleted, and another one is ready with
 /// that.
 pub(crate) fn is_left_behind(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>) -> bool {
-    !context.workload.is_held_by_partition(ordinal.ordinal)
+    !context.workload.is_below_partition(ordinal.ordinal)
         && is_outdated(context, ordinal)
         && context
             .desired_ordinals()

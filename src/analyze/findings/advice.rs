@@ -275,11 +275,14 @@ pub(crate) fn apply<'a>(
             let is_logged =
                 reads_log && row.fits(variant, &logged) && (state_agrees || !row.is_grave());
             (is_reported || is_logged)
-                && row.when.iter().all(|fact| around.holds(*fact, is_reported))
+                && row
+                    .when
+                    .iter()
+                    .all(|fact| around.is_true(*fact, is_reported))
                 && !row
                     .unless
                     .iter()
-                    .any(|fact| around.holds(*fact, is_reported))
+                    .any(|fact| around.is_true(*fact, is_reported))
                 && row
                     .why
                     .iter()
@@ -420,7 +423,7 @@ impl<'s, 'a> Surroundings<'s, 'a> {
             .is_some_and(|member| member.role.value().is_some())
     }
 
-    fn holds(&self, fact: Fact, is_reported: bool) -> bool {
+    fn is_true(&self, fact: Fact, is_reported: bool) -> bool {
         let Some(own) = self.ordinal else {
             return false;
         };
@@ -467,7 +470,7 @@ impl<'s, 'a> Surroundings<'s, 'a> {
                 };
                 let troubled =
                     evidence::container(self.set, own, self.engine).map(|one| one.name.clone());
-                self.holds(Fact::Serves, is_reported) && troubled != server()
+                self.is_true(Fact::Serves, is_reported) && troubled != server()
             }
             Fact::OutsideClaims => {
                 let Some(pod) = own.pod else { return false };
@@ -799,7 +802,7 @@ impl<'s, 'a> Surroundings<'s, 'a> {
                 .filter(|ordinal| revisions::is_left_behind(set, ordinal))?
                 .name
                 .to_string(),
-            "held" => {
+            "blocked" => {
                 let is_ordered = workload.pod_management == PodManagement::OrderedReady;
                 set.desired_ordinals()
                     .find(|ordinal| is_ordered && ordinal.pod.is_none())?
@@ -902,7 +905,7 @@ mod tests {
     use super::*;
 
     const WORDS: &str = "name ns set only image database pod logs crashed pvc pv node pinned \
-                         unpinned replica primary older alive rejecting corrected held original \
+                         unpinned replica primary older alive rejecting corrected blocked original \
                          waited patience memory unresolved linked most id";
 
     /// The texts of an option in which words are replaced.

@@ -1,4 +1,4 @@
-//! Writes that an unfinished run keeps down, and failovers that such a run must not hold up.
+//! Writes that an unfinished run keeps down, and failovers that such a run must not delay.
 
 use super::runs::is_planned;
 use crate::analyze::facts::Facts;

@@ -4,7 +4,7 @@
 #   engines   the engines; by default all
 #   texts     one of them is in the evidence of the finding, or in the error that its member logs, in any case; written in lower case
 #   variant   or the finding has this `Variant`: our own words are never searched
-#   when, unless  a message is a hypothesis: all of these facts (`Fact`) must hold, or none of them. Otherwise it is only quoted.
+#   when, unless  a message is a hypothesis: all of these facts (`Fact`) must be true, or none of them. Otherwise it is only quoted.
 #   cause     replaces the predicate; begins with a verb, and {its} becomes "their" for several objects
 #   critical  raises the severity
 #   common    the texts also occur in the logs of healthy servers, so only the last lines count
@@ -734,7 +734,7 @@
 - engines: [rabbitmq]
   texts: [timeout_waiting_for_tables, waiting for mnesia tables]
   cause: waits for the node that stopped last
-  why: with OrderedReady, {held} is not created while this one is not ready
+  why: with OrderedReady, {blocked} is not created while this one is not ready
   options:
     - let all pods start (podManagementPolicy Parallel, or a readiness probe that only pings)
     - or run `rabbitmqctl force_boot`, which discards what the other nodes have accepted since this one stopped

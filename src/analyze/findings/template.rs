@@ -91,7 +91,7 @@ impl<'a> Troubled<'_, 'a> {
     fn replacement(&self) -> Option<Command> {
         let rollout = self.command(&Cure::Rollout)?;
         let set = self.set.workload;
-        if set.is_held_by_partition(self.ordinal.ordinal)
+        if set.is_below_partition(self.ordinal.ordinal)
             || self.ordinal.node.is_some_and(|node| !node.is_ready())
         {
             return None;

@@ -504,12 +504,15 @@ impl TestCluster {
     /// The SAFE answer for one ordinal, with the codes of its reasons: `yes`, `no primary`,
     /// `unknown lag`.
     pub(crate) fn safe(&self, ordinal: u32) -> String {
-        let (answer, holds) = match self.row(ordinal).safe {
+        let (answer, objections) = match self.row(ordinal).safe {
             Safe::Yes => return "yes".to_owned(),
-            Safe::No(holds) => ("no", holds),
-            Safe::Unknown(holds) => ("unknown", holds),
+            Safe::No(objections) => ("no", objections),
+            Safe::Unknown(objections) => ("unknown", objections),
         };
-        let codes: Vec<_> = holds.iter().map(|hold| hold.rule.code()).collect();
+        let codes: Vec<_> = objections
+            .iter()
+            .map(|objection| objection.rule.code())
+            .collect();
         format!("{answer} {}", codes.join(" "))
     }
 }

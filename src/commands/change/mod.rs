@@ -423,7 +423,7 @@ impl Change<'_> {
             .with_terminal(terminal);
         current.replace(journal.run().clone());
         // An earlier run that has failed has not taken it.
-        self.cluster.take_route_held();
+        self.cluster.take_route_lasted();
         let outcome = Box::pin(execute(approved, current, &target, &mut journal, &options)).await;
         drop(progress);
 

@@ -65,7 +65,7 @@ impl Change<'_> {
         if plan
             .phases
             .iter()
-            .any(|phase| !phase.holds_after_resume.is_empty())
+            .any(|phase| !phase.invariants_after_resume.is_empty())
         {
             plan.accepted
                 .extend(overrides.accept([roles]).unwrap_or_default());

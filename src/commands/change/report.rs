@@ -163,11 +163,11 @@ impl Change<'_> {
 
     pub(super) async fn report_done(&self, run: &Run) -> Result<(), Failure> {
         let plan = &run.plan;
-        let has_route_held = self.cluster.take_route_held();
+        let has_route_lasted = self.cluster.take_route_lasted();
         let pause = if let Goal::Undo { .. } = plan.goal {
             Box::pin(self.measure_undone_pause(plan)).await
         } else {
-            write_pause_duration(run, has_route_held)
+            write_pause_duration(run, has_route_lasted)
         };
         if self.args.data_format().is_some() {
             self.context.print_run(plan, pause);
@@ -197,7 +197,7 @@ impl Change<'_> {
                 plan.workload.name,
                 plan.workload.namespace,
                 plan.goal,
-                outage_clause(run, pause, has_route_held)
+                outage_clause(run, pause, has_route_lasted)
             )
         };
         if let Goal::Debug { pod } = &plan.goal {
@@ -390,7 +390,7 @@ pub(super) fn describe_stop(stop: &StopReason, run: &Run) -> (FailureKind, Text)
 
 /// The outage of a run for its result: "; writes paused for at most 0.4 s". Empty if none was
 /// measured.
-fn outage_clause(run: &Run, pause: Option<Duration>, has_route_held: bool) -> String {
+fn outage_clause(run: &Run, pause: Option<Duration>, has_route_lasted: bool) -> String {
     let plan = &run.plan;
     let Some(pause) = pause else {
         return String::new();
@@ -403,7 +403,7 @@ fn outage_clause(run: &Run, pause: Option<Duration>, has_route_held: bool) -> St
     let clause = format!("; {outage} for {}", phrase::at_most(pause));
     if let Some((open, route)) = plan.route_stage(RouteStage::Open)
         && route.has_late_clients
-        && has_route_held
+        && has_route_lasted
         && let Some(shorter) = pause_until(run, open)
     {
         let services = route.service_names();
@@ -413,14 +413,14 @@ fn outage_clause(run: &Run, pause: Option<Duration>, has_route_held: bool) -> St
 }
 
 /// An upper bound of the write pause, from the times of its journal entries.
-fn write_pause_duration(run: &Run, has_route_held: bool) -> Option<Duration> {
+fn write_pause_duration(run: &Run, has_route_lasted: bool) -> Option<Duration> {
     // In a failover, writes have stopped before the run.
     if matches!(run.plan.goal, Goal::Exchange { failover: true, .. }) {
         return None;
     }
 
     if let Some((close, route)) = run.plan.route_stage(RouteStage::Close)
-        && (route.has_late_clients || !has_route_held)
+        && (route.has_late_clients || !has_route_lasted)
     {
         // The next step waits until the pod is ready, and the other Services have it.
         return pause_until(run, close + 1);

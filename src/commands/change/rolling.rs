@@ -290,7 +290,7 @@ impl Rolling<'_> {
             let description = match (&plan, action) {
                 (
                     Some(plan),
-                    Action::Hold | Action::Release | Action::Expand | Action::Recreate,
+                    Action::Freeze | Action::Release | Action::Expand | Action::Recreate,
                 ) => view::restart::effects(plan),
                 (_, Action::Restart { .. }) if kind == RestartKind::Migration => {
                     format!("copy the volume, then {action}")
@@ -318,8 +318,8 @@ impl Rolling<'_> {
                     storage.volume
                 )
             }
-            (0, _) if kind == RestartKind::Canary => "hold its rollouts".to_owned(),
-            (0, _) => "end the hold of its rollouts".to_owned(),
+            (0, _) if kind == RestartKind::Canary => "freeze its rollouts".to_owned(),
+            (0, _) => "end the freeze of its rollouts".to_owned(),
             _ => format!("{} of {}", kind.noun(), phrase::count(members, "member")),
         };
         let headline = format!(
@@ -404,8 +404,8 @@ impl Rolling<'_> {
         }
         if kind == RestartKind::Canary {
             notes.push("other pods keep their revision until the next `rollout`".into());
-            if actions.contains(&Action::Hold) {
-                notes.extend(planner::rollout_hold_note(&situation));
+            if actions.contains(&Action::Freeze) {
+                notes.extend(planner::rollout_freeze_note(&situation));
             }
         }
         notes.extend(self.storage_notes(snapshot)?);
@@ -488,7 +488,7 @@ fn redundancy_note(situation: &Situation<'_>, action: &Action) -> Option<Text> {
         } => planner::redundancy_note(situation, pod, None),
         Action::Switchover { from, to } => planner::redundancy_note(situation, from, to.as_ref()),
         Action::Restart { .. }
-        | Action::Hold
+        | Action::Freeze
         | Action::CreatePod(_)
         | Action::Release
         | Action::Expand
@@ -683,10 +683,12 @@ fn min_ready_seconds(snapshot: &Snapshot) -> u64 {
 /// The failure if the cluster needs an action that the user has not confirmed.
 fn unplanned(action: &Action) -> Failure {
     let message = match action {
-        Action::Hold => "another user or controller reverted the update strategy or the template, \
-                         so the StatefulSet controller may now restart the primary without a \
-                         switchover"
-            .to_owned(),
+        Action::Freeze => {
+            "another user or controller reverted the update strategy or the template, \
+             so the StatefulSet controller may now restart the primary without a \
+             switchover"
+                .to_owned()
+        }
         Action::Recreate => "the StatefulSet has its old template again: another user or \
                              controller created it first, or the API server refused the new one"
             .to_owned(),

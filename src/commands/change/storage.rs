@@ -104,7 +104,7 @@ impl Rolling<'_> {
     /// Fails if the new StatefulSet has another pod template than the old one.
     pub(super) fn require_same_revision(&self, snapshot: &Snapshot) -> Result<(), Failure> {
         let set = self.workload(snapshot)?;
-        if !set.is_rollout_held()
+        if !set.is_rollout_frozen()
             || self.restart.rolling.revisions.get(&set.name()) == Some(&set.status.update_revision)
         {
             return Ok(());

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{VotingGroup, VotingMember};
 use crate::engine::condition::{self, WithId};
-use crate::engine::removal::holds_if;
+use crate::engine::removal::passes_if;
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
 use crate::model::{Pod, ProbeOutput, Rule, Verdict};
 use crate::phrase::count;
@@ -86,7 +86,7 @@ impl VoterRemoval {
         Some(
             match (self.read)(answers.pods, answers.outputs).members.value() {
                 None => Verdict::unknown("no server returns the member list"),
-                Some(members) => holds_if(members.iter().all(|member| member.id != id), || {
+                Some(members) => passes_if(members.iter().all(|member| member.id != id), || {
                     format!("{pod} is still in the member list")
                 }),
             },

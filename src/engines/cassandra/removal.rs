@@ -277,7 +277,7 @@ impl Condition for WithId<NodeState> {
             &self.condition,
             netstats.map(|netstats| netstats.mode.as_str()),
         ) {
-            (NodeState::Leaving, Some("LEAVING" | "DECOMMISSIONED")) => Verdict::Holds,
+            (NodeState::Leaving, Some("LEAVING" | "DECOMMISSIONED")) => Verdict::Passes,
             (NodeState::Leaving, Some(mode)) => Verdict::not_yet(format!("{pod} is {mode}")),
             (NodeState::Leaving, None) => {
                 Verdict::unknown(format!("{pod} does not report its mode"))
@@ -341,7 +341,7 @@ fn is_removed(name: &str, id: &str, probed_pods: &ProbedPods<'_>) -> Verdict {
         (None, Some(Known::Value(_)) | None) if probed_pods.is_empty() => {
             Verdict::unknown("no pod was queried")
         }
-        (None, Some(Known::Value(_)) | None) => Verdict::Holds,
+        (None, Some(Known::Value(_)) | None) => Verdict::Passes,
     }
 }
 

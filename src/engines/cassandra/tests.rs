@@ -562,11 +562,11 @@ fn a_node_that_has_joined_again_is_not_empty() {
     };
     assert_eq!(
         judge(&ENGINE, &pods(), &outputs("left"), &still_empty),
-        Verdict::Holds
+        Verdict::Passes
     );
     assert_ne!(
         judge(&ENGINE, &pods(), &outputs("healthy"), &still_empty),
-        Verdict::Holds
+        Verdict::Passes
     );
 }
 

@@ -7,7 +7,7 @@ use super::operations::{ADD_NODE, ALLOW_SHARDS, DRAIN, REMOVE_NODE};
 use super::{CitusNode, NodeList, metadata};
 use crate::engine::condition::Condition;
 use crate::engine::operation::Definition;
-use crate::engine::removal::{ClusterAdmin, holds_if, last_pod, none_remaining, observed_undo};
+use crate::engine::removal::{ClusterAdmin, last_pod, none_remaining, observed_undo, passes_if};
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
 use crate::engines::postgres;
 use crate::model::{Known, Pod, Role, Rule, Verdict};
@@ -252,7 +252,7 @@ impl Condition for NodeCheck {
             .nodes
             .iter()
             .find(|node| node.nodename == *host && node.nodeport.to_string() == *port);
-        let verdict = |holds: bool, why: &str| holds_if(holds, || format!("{pod} {why}"));
+        let verdict = |passes: bool, why: &str| passes_if(passes, || format!("{pod} {why}"));
         match state {
             NodeState::ShardsDisallowed => verdict(
                 node.is_none_or(|node| !node.shouldhaveshards),

@@ -13,7 +13,7 @@ use crate::engine::operation::Parameter::Number;
 use crate::engine::operation::operations;
 use crate::engine::probed::ProbedPod;
 use crate::engine::removal::{
-    ClusterAdmin, current_objections, holds_if, none_remaining, observed_undo,
+    ClusterAdmin, current_objections, none_remaining, observed_undo, passes_if,
 };
 use crate::engine::script::change_argv;
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
@@ -224,8 +224,8 @@ impl Condition for WithId<NodeState> {
         };
         let node = nodes.iter().find(|node| node.get("id") == Some(&self.id));
         let membership = node.and_then(ListedNode::membership);
-        let verdict = |holds| {
-            holds_if(holds, || {
+        let verdict = |passes| {
+            passes_if(passes, || {
                 format!("{pod} is {}", one_line(membership.unwrap_or("not listed")))
             })
         };

@@ -14,7 +14,7 @@ use super::operations::SET_ALLOCATION;
 use super::removal::{DRAIN_TIMEOUT, ENABLE, check_allocation_enabled, judge_reported, unknown};
 use super::topology::{ClusterView, ProbedPods, read_pods};
 use crate::engine::condition::Condition;
-use crate::engine::removal::holds_if;
+use crate::engine::removal::passes_if;
 use crate::engine::{Maintenance, ProbeAnswers, StopRequest};
 use crate::model::{Known, Objection, Rule, Verdict};
 use crate::plan::{AppliedWhen, Returns, Step, Undo, When};
@@ -144,7 +144,7 @@ impl Condition for MaintenanceCheck {
         match self {
             Self::Allocation { enable } => judge_reported(&view.settings, |settings| {
                 let found = allocation(settings);
-                holds_if(found == enable, || {
+                passes_if(found == enable, || {
                     format!(
                         "{ENABLE} is {}",
                         if found.is_empty() { "not set" } else { found }
@@ -152,7 +152,7 @@ impl Condition for MaintenanceCheck {
                 })
             }),
             Self::Green => judge_reported(&view.health, |health| {
-                holds_if(health.status == "green", || {
+                passes_if(health.status == "green", || {
                     format!("cluster health is {}", health.status)
                 })
             }),
@@ -172,7 +172,7 @@ fn has_rejoined(name: &str, probed_pods: &ProbedPods<'_>, view: &ClusterView) ->
     };
     match &own.server {
         Err(why) => Verdict::unknown(format!("{name} does not respond yet ({why})")),
-        Ok(node) => holds_if(
+        Ok(node) => passes_if(
             node.master().is_some() && view.row(own.node_name()).is_some(),
             || format!("{name} has not joined the cluster yet"),
         ),

@@ -9,7 +9,7 @@ use super::operations::{CLEAR_VOTING_EXCLUSIONS, EXCLUDE_FROM_VOTING, SET_EXCLUS
 use super::topology::{ClusterView, ProbedPod, ProbedPods, read_pods};
 use super::{objections, watermark};
 use crate::engine::condition::{Condition, WithId};
-use crate::engine::removal::{ClusterAdmin, holds_if, last_pod, observed_undo};
+use crate::engine::removal::{ClusterAdmin, last_pod, observed_undo, passes_if};
 use crate::engine::shortage::quorum_at_risk;
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
 use crate::model::{Known, Measure, Objection, Rule, Verdict};
@@ -139,7 +139,7 @@ fn too_few_nodes(removed: &[&str], view: &ClusterView) -> Vec<Objection> {
     let left = rows
         .iter()
         .filter(remains)
-        .filter(|row| holds_data(row))
+        .filter(|row| stores_data(row))
         .count();
     let mut over_replicated = shards.indices_with_more_copies_than(left);
     // An index with auto_expand_replicas drops a replica as soon as a node is excluded.
@@ -186,7 +186,7 @@ fn too_few_nodes(removed: &[&str], view: &ClusterView) -> Vec<Objection> {
 
 /// Whether a node has a data role of any tier. Whether a tier accepts the shards is seen only while
 /// they move.
-pub(super) fn holds_data(row: &ListedNode) -> bool {
+pub(super) fn stores_data(row: &ListedNode) -> bool {
     row.roles.contains(['d', 'h', 'w', 'c', 's', 'f'])
 }
 
@@ -362,7 +362,7 @@ impl Condition for WithId<NodeState> {
             NodeState::Excluded | NodeState::Included => {
                 judge_reported(&view.settings, |settings| {
                     let is_excluded = excluded(settings).split(',').any(|one| one == name);
-                    holds_if(is_excluded == (*condition == NodeState::Excluded), || {
+                    passes_if(is_excluded == (*condition == NodeState::Excluded), || {
                         format!("the allocation exclusion of {name} has not changed yet")
                     })
                 })
@@ -373,7 +373,7 @@ impl Condition for WithId<NodeState> {
                         .voting_config_exclusions
                         .iter()
                         .find(|one| one.node_name == *name);
-                    let changed = holds_if(
+                    let changed = passes_if(
                         exclusion.is_some() == (*condition == NodeState::VotingExcluded),
                         || format!("the voting exclusion of {name} has not changed yet"),
                     );
@@ -385,7 +385,7 @@ impl Condition for WithId<NodeState> {
                         .chain(&coordination.last_accepted_config);
                     let has_vote = exclusion
                         .is_some_and(|exclusion| voters.any(|id| *id == exclusion.node_id));
-                    changed.and(holds_if(!has_vote, || {
+                    changed.and(passes_if(!has_vote, || {
                         format!("{name} is still in the voting configuration")
                     }))
                 })
@@ -396,7 +396,7 @@ impl Condition for WithId<NodeState> {
                 })
             }),
             NodeState::Removed => judge_reported(&view.nodes, |rows| {
-                holds_if(rows.iter().all(|row| row.name != *name), || {
+                passes_if(rows.iter().all(|row| row.name != *name), || {
                     format!("the cluster still lists {name}")
                 })
             }),
@@ -406,7 +406,7 @@ impl Condition for WithId<NodeState> {
 
 fn has_no_shards(name: &str, left: usize, moving: u64) -> Verdict {
     if left == 0 && moving == 0 {
-        return Verdict::Holds;
+        return Verdict::Passes;
     }
     let why = format!(
         "{} still on {name}, {moving} relocating",

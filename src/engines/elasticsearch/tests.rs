@@ -649,7 +649,7 @@ fn a_node_has_rejoined_when_it_responds_and_the_master_lists_it() {
             .collect()
     };
     let all: Vec<ProbeOutput> = outputs_of(&["os-1", "os-2", "os-3"]);
-    assert_eq!(evaluate(&all, false), Verdict::Holds);
+    assert_eq!(evaluate(&all, false), Verdict::Passes);
     assert_eq!(
         evaluate(&all, true),
         Verdict::not_yet("os-2 is missing or terminating"),
@@ -688,7 +688,7 @@ fn the_checks_compare_the_setting_with_the_desired_value() {
             let Check::Engine(check) = &steps[0].ensures[0] else {
                 panic!("{:?}", steps[0].ensures)
             };
-            judge(&ENGINE, &pods(), &outputs, check) == Verdict::Holds
+            judge(&ENGINE, &pods(), &outputs, check) == Verdict::Passes
         })
     };
     assert_eq!(verdicts(""), [false, true]);
@@ -707,7 +707,7 @@ fn an_excluded_node_is_not_removed_while_it_still_votes() {
         )
     };
     let excluded = text("left-behind", "os-1");
-    assert_eq!(verdict(&excluded), Verdict::Holds);
+    assert_eq!(verdict(&excluded), Verdict::Passes);
     for configuration in ["last_committed_config", "last_accepted_config"] {
         let start = format!(r#""{configuration}":["#);
         let votes = excluded.replace(&start, &format!(r#"{start}"klb9A-X1TOi5EsesIZr5IA","#));

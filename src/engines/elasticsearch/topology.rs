@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::node::{Coordination, Defaults, Disk, Health, ListedNode, NodeResponse, Settings};
-use super::removal::holds_data;
+use super::removal::stores_data;
 use super::shards::Shards;
 use super::{findings, objections};
 use crate::engine::peers::unresponsive_peers;
@@ -173,7 +173,7 @@ fn member(probed: &ProbedPod<'_>, view: &ClusterView) -> Member {
     let share = || Some(view.shards.value()?.share(&listed?.name));
     // A master-eligible node stores the cluster metadata.
     let stores_data = Known::or_unknown(
-        listed.map(|row| holds_data(row) || row.roles.contains('m')),
+        listed.map(|row| stores_data(row) || row.roles.contains('m')),
         "its roles are unknown",
     );
     let node = match &probed.server {

@@ -2,7 +2,7 @@
 //! removed.
 
 use super::node::{Disk, Settings};
-use super::removal::{holds_data, setting};
+use super::removal::{setting, stores_data};
 use super::topology::ClusterView;
 use crate::model::{Known, Objection, Rule};
 use crate::phrase::{bytes, few};
@@ -34,7 +34,7 @@ fn judge(node: &str, removed: &[&str], view: &ClusterView) -> Result<Option<Obje
         return Ok(None);
     };
     let rows = known(&view.nodes, "the node list is unknown")?;
-    if rows.iter().any(|row| row.name == node && !holds_data(row)) {
+    if rows.iter().any(|row| row.name == node && !stores_data(row)) {
         return Ok(None);
     }
     let disks = known(&view.disks, "disk usage of the nodes is unknown")?;
@@ -46,7 +46,7 @@ fn judge(node: &str, removed: &[&str], view: &ClusterView) -> Result<Option<Obje
     let (mut total_available, mut per_node) = (0_u64, Vec::new());
     for row in rows
         .iter()
-        .filter(|row| !removed.contains(&row.name.as_str()) && holds_data(row))
+        .filter(|row| !removed.contains(&row.name.as_str()) && stores_data(row))
     {
         let disk = disks.iter().find(|disk| disk.node == row.name);
         let used = require(disk.and_then(|disk: &Disk| disk.used), &row.name)?;

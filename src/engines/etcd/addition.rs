@@ -11,7 +11,7 @@ use super::status::{ListedMember, hex, host};
 use super::topology::{member_list, read_pods};
 use crate::engine::condition::{Condition, WithId};
 use crate::engine::operation::Definition;
-use crate::engine::removal::{holds_if, no_resync, observed_undo};
+use crate::engine::removal::{no_resync, observed_undo, passes_if};
 use crate::engine::{
     Addition, AdditionRequest, HelperTask, MemberServer, OldVolume, ProbeAnswers, Rebuild,
     RebuildRequest,
@@ -322,9 +322,9 @@ impl Condition for AdditionCheck {
                     .iter()
                     .find(|member| belongs_to(member, pod, answers)),
             ) {
-                (Self::Listed, Some(_)) | (Self::Unlisted, None) => Verdict::Holds,
+                (Self::Listed, Some(_)) | (Self::Unlisted, None) => Verdict::Passes,
                 (Self::Voter, Some(member)) => {
-                    holds_if(member.is_voter, || format!("{pod} is still a learner"))
+                    passes_if(member.is_voter, || format!("{pod} is still a learner"))
                 }
                 (Self::Listed | Self::Voter, None) => {
                     Verdict::not_yet(format!("the cluster does not list {pod}"))

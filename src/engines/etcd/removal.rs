@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::client;
 use super::topology::{read_pods, voting_group};
 use crate::engine::condition::{Condition, WithId};
-use crate::engine::removal::holds_if;
+use crate::engine::removal::passes_if;
 use crate::engine::voting_group::{MemberReport, RaftRole, VotingGroup, VotingMember};
 use crate::engine::{
     MemberServer, ProbeAnswers, Removal, RemovalRequest, Transfer, TransferRequest,
@@ -209,14 +209,14 @@ impl Condition for WithId<RemovalCheck> {
     fn judge(&self, pod: &str, answers: &ProbeAnswers<'_>) -> Verdict {
         let none_is = |is_own: &dyn Fn(&VotingMember) -> bool| {
             judge_members(answers, |members| {
-                holds_if(!members.iter().any(is_own), || {
+                passes_if(!members.iter().any(is_own), || {
                     format!("the cluster still lists {pod}")
                 })
             })
         };
         match self.condition {
             RemovalCheck::NotLeader => judge_group(answers, |group| {
-                holds_if(!group.is_leader(pod), || {
+                passes_if(!group.is_leader(pod), || {
                     format!("{pod} is still the leader")
                 })
             }),

@@ -302,7 +302,7 @@ fn removal_checks_are_judged_only_by_members_with_a_leader() {
             },
         )
     };
-    assert_eq!(judge("removed", &THREE[..2], "removed"), Verdict::Holds);
+    assert_eq!(judge("removed", &THREE[..2], "removed"), Verdict::Passes);
     assert_eq!(
         judge("one-down", &THREE[..2], "removed"),
         Verdict::not_yet("the cluster still lists etcd-2")
@@ -315,7 +315,10 @@ fn removal_checks_are_judged_only_by_members_with_a_leader() {
         judge("removed", &[], "removed"),
         Verdict::unknown("no member reports a leader")
     );
-    assert_eq!(judge("one-down", &THREE[..2], "not-leader"), Verdict::Holds);
+    assert_eq!(
+        judge("one-down", &THREE[..2], "not-leader"),
+        Verdict::Passes
+    );
 }
 
 #[test]

@@ -11,7 +11,7 @@ use super::topology::{controllers, in_sync};
 use crate::engine::condition::{Condition, WithId};
 use crate::engine::operation::Parameter::{Json, Number, Optional, Text, Word};
 use crate::engine::operation::operations;
-use crate::engine::removal::{ClusterAdmin, holds_if, none_remaining, observed_undo, one_per_run};
+use crate::engine::removal::{ClusterAdmin, none_remaining, observed_undo, one_per_run, passes_if};
 use crate::engine::script::change_argv;
 use crate::engine::shortage::check_remaining_voters;
 use crate::engine::{Lookup, ProbeAnswers, Removal, RemovalRequest};
@@ -623,7 +623,7 @@ impl Condition for WithId<BrokerState> {
                 let why = || format!("{} still being reassigned", count(moving, "partition"));
                 let left = partitions.iter().filter(|one| one.is_on(id)).count();
                 none_remaining(left, "partition", &format!("still on {pod}"))
-                    .and(holds_if(moving == 0, why))
+                    .and(passes_if(moving == 0, why))
             }),
             BrokerState::Dispensable => partitions.map(|partitions| {
                 let others = probed_pods.except(pod).filter_map(ProbedPod::partitions);
@@ -651,17 +651,17 @@ impl Condition for WithId<BrokerState> {
                 none_remaining(left, "partition", &format!("not in sync on {pod} yet"))
             }),
             BrokerState::Unthrottled => partitions.map(throttled_topics).map(|topics| {
-                holds_if(topics.is_empty(), || {
+                passes_if(topics.is_empty(), || {
                     format!("the replication of {} is throttled", few(&topics))
                 })
             }),
             BrokerState::NotVoter => is_voter.map(|is_voter| {
-                holds_if(!is_voter, || {
+                passes_if(!is_voter, || {
                     format!("{pod} is still in the controller quorum")
                 })
             }),
             BrokerState::Voter => is_voter.map(|is_voter| {
-                holds_if(is_voter, || {
+                passes_if(is_voter, || {
                     format!("{pod} is not in the controller quorum yet")
                 })
             }),

@@ -208,7 +208,7 @@ fn removal_checks_are_judged_by_the_output_of_the_other_brokers() {
         outputs,
         &EngineCheck::new(code, &[("pod", "kafka-2"), ("id", "3")], ""),
     ) {
-        Verdict::Holds => String::new(),
+        Verdict::Passes => String::new(),
         Verdict::Fails(Objection { reason: why, .. }) => why,
     };
     assert_eq!(
@@ -434,7 +434,7 @@ fn a_controller_without_a_broker_votes_and_gets_no_partitions() {
         ["quorum: 0 of 1 controller would remain; a quorum needs 1"]
     );
     let empty = EngineCheck::new("empty", &[("pod", "kafka-3"), ("id", "3")], "");
-    assert_ne!(judge(&ENGINE, &pods, &outputs, &empty), Verdict::Holds);
+    assert_ne!(judge(&ENGINE, &pods, &outputs, &empty), Verdict::Passes);
     let without_quorum: Vec<ProbeOutput> = outputs
         .into_iter()
         .filter(|output| output.id != "kafka-voters")

@@ -16,7 +16,7 @@ operations! {
     /// The candidate, and its rivals.
     FREEZE = "mongodb.freeze" (Host) [Host] => |args| script(include_str!("freeze.sh"), args);
     /// What becomes of the primary, the candidate, and its rivals.
-    STEP_DOWN = "mongodb.step-down" (OneOf(&["hold", "release"]), Host) [Host]
+    STEP_DOWN = "mongodb.step-down" (OneOf(&["freeze", "release"]), Host) [Host]
         => |args| script(include_str!("step-down.sh"), args);
     DESCRIBE = "mongodb.describe" () => |args| script(include_str!("describe.sh"), args);
     /// The name of the replica set.

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::operations::{ADD, REMOVE};
 use super::{Answer, ConfiguredMember, ProbedPod, ProbedPods, Status};
 use crate::engine::condition::{Condition, WithId};
-use crate::engine::removal::{ClusterAdmin, holds_if, other_cluster};
+use crate::engine::removal::{ClusterAdmin, other_cluster, passes_if};
 use crate::engine::shortage::check_remaining_voters;
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
 use crate::model::{Part, PartCopy, Verdict};
@@ -147,7 +147,7 @@ impl Condition for WithId<MemberState> {
                 (_, Ok(status))
                     if status.members.iter().any(|one| one.name == self.id) == should_be_listed =>
                 {
-                    Verdict::Holds
+                    Verdict::Passes
                 }
                 (name, Ok(_)) if should_be_listed => {
                     Verdict::not_yet(format!("{name} does not list {pod} yet"))
@@ -165,7 +165,7 @@ impl Condition for WithId<MemberState> {
         };
         let is_done = self.condition != MemberState::Replicating
             || probed_pods.answer_of(pod).is_ok_and(takes_part);
-        verdict.and(holds_if(is_done, || {
+        verdict.and(passes_if(is_done, || {
             format!("{pod} does not replicate yet")
         }))
     }

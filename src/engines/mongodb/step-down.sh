@@ -1,6 +1,6 @@
 # Hands the role of the local primary to the candidate, whose rivals are frozen.
 output=$(evaluate '
-var staysFrozen = args[0] === "hold", candidateHost = args[1], rivals = args.slice(2);
+var staysFrozen = args[0] === "freeze", candidateHost = args[1], rivals = args.slice(2);
 var local = logIn(), candidate = logIn(candidateHost), frozen = [];
 for (var host of rivals) frozen.push(logIn(host));
 try {

@@ -83,10 +83,10 @@ pub(super) fn transfer(
         why: "it expires after a minute".to_owned(),
     };
 
-    let holds = request.leader_stops && old.priority > new.priority;
-    let preferred = members
-        .iter()
-        .filter(|member| member.priority > new.priority && !(holds && member.host == old.host));
+    let stays_frozen = request.leader_stops && old.priority > new.priority;
+    let preferred = members.iter().filter(|member| {
+        member.priority > new.priority && !(stays_frozen && member.host == old.host)
+    });
     let preferred = preferred
         .max_by(|one, other| one.priority.total_cmp(&other.priority))
         .map(|member| {
@@ -99,16 +99,24 @@ pub(super) fn transfer(
                 new.priority
             )
         });
-    let held = holds.then(|| {
+    let frozen = stays_frozen.then(|| {
         format!(
             "{} has a higher priority, and takes the role back once it has restarted",
             from.pod.name
         )
     });
-    let arguments = [&[if holds { "hold" } else { "release" }], &hosts[..]].concat();
+    let arguments = [
+        &[if stays_frozen { "freeze" } else { "release" }],
+        &hosts[..],
+    ]
+    .concat();
     Ok(Transfer {
         clients: "writes pause for about a second, and drivers with retryable writes see no error",
-        notes: preferred.into_iter().chain(held).map(Text::from).collect(),
+        notes: preferred
+            .into_iter()
+            .chain(frozen)
+            .map(Text::from)
+            .collect(),
         before: vec![Step::idempotent(freeze, undo, Timeout::seconds(45))],
         effect: from.command(
             format!(

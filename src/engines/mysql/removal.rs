@@ -266,9 +266,9 @@ impl Condition for RemovalCheck {
 
 /// Requires the condition on all remaining members; one that does not respond has not met it yet.
 fn judge_all(probed_pods: &ProbedPods<'_>, missing: impl Fn(&Server) -> Option<String>) -> Verdict {
-    probed_pods.iter().fold(Verdict::Holds, |sum, one| {
+    probed_pods.iter().fold(Verdict::Passes, |sum, one| {
         sum.and(match one.server.as_ref().map(&missing) {
-            Ok(None) => Verdict::Holds,
+            Ok(None) => Verdict::Passes,
             Ok(Some(why)) => Verdict::not_yet(format!("{} {why}", one.name())),
             Err(why) => Verdict::unknown(format!("{} does not respond ({why})", one.name())),
         })

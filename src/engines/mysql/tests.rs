@@ -771,7 +771,7 @@ fn removal_from_a_group_or_galera_cluster_keeps_quorum_and_is_checked_on_the_oth
         [("tolerance", "2 members would remain".to_owned())]
     );
     assert!(judged(&checks[0], MY, "group-healthy").is(ObjectionKind::Transient));
-    assert_eq!(judged(&checks[0], MY, "group-left"), Verdict::Holds);
+    assert_eq!(judged(&checks[0], MY, "group-left"), Verdict::Passes);
 
     let (objections, checks) = removal(MARIA, "galera-healthy", &NAMES);
     assert_eq!(
@@ -780,7 +780,7 @@ fn removal_from_a_group_or_galera_cluster_keeps_quorum_and_is_checked_on_the_oth
     );
     assert_eq!(checks[0].param("size"), "2");
     assert!(judged(&checks[0], MARIA, "galera-healthy").is(ObjectionKind::Transient));
-    assert_eq!(judged(&checks[0], MARIA, "galera-left"), Verdict::Holds);
+    assert_eq!(judged(&checks[0], MARIA, "galera-left"), Verdict::Passes);
     let (objections, _) = removal(MARIA, "galera-desynced", &NAMES);
     assert!(
         objections.contains(&("quorumKept", "db-1 is Donor/Desynced".to_owned())),

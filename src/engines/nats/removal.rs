@@ -12,7 +12,7 @@ use crate::engine::answer::identifier;
 use crate::engine::condition::{Condition, WithId};
 use crate::engine::operation::Parameter::Word;
 use crate::engine::operation::operations;
-use crate::engine::removal::{ClusterAdmin, current_objections, holds_if, none_remaining};
+use crate::engine::removal::{ClusterAdmin, current_objections, none_remaining, passes_if};
 use crate::engine::script::change_argv;
 use crate::engine::shortage::SAFE_SIZE;
 use crate::engine::{MemberServer, ProbeAnswers, Removal, RemovalRequest};
@@ -229,11 +229,11 @@ impl Condition for WithId<ServerState> {
                     !stream.has_leader() || !replaceable.contains(&stream.replica_count())
                 })
             }
-            (ServerState::NotLeader, Some(_)) => holds_if(!group.is_leader(pod), || {
+            (ServerState::NotLeader, Some(_)) => passes_if(!group.is_leader(pod), || {
                 format!("{pod} is still the meta leader")
             }),
             (ServerState::Removed, Some(members)) => {
-                holds_if(members.iter().all(|member| member.id != self.id), || {
+                passes_if(members.iter().all(|member| member.id != self.id), || {
                     format!("the meta group still lists {pod}")
                 })
             }

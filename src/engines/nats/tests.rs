@@ -173,18 +173,18 @@ fn removal_checks_are_judged_by_the_server_itself_and_the_meta_leader() {
     ));
     // Both have a single replica. The only stream on nats-1 has three.
     assert!(judge("dispensable", "nats-3", &ALL).is(ObjectionKind::Transient));
-    assert_eq!(judge("dispensable", "nats-1", &ALL), Verdict::Holds);
+    assert_eq!(judge("dispensable", "nats-1", &ALL), Verdict::Passes);
     assert!(judge("empty", "nats-3", &ALL[..3]).is(ObjectionKind::Unknown));
     assert_eq!(
         judge("not-leader", "nats-1", &ALL),
         Verdict::not_yet("nats-1 is still the meta leader")
     );
-    assert_eq!(judge("not-leader", "nats-3", &ALL), Verdict::Holds);
+    assert_eq!(judge("not-leader", "nats-3", &ALL), Verdict::Passes);
     assert_eq!(
         judge("removed", "nats-3", &ALL),
         Verdict::not_yet("the meta group still lists nats-3")
     );
-    assert_eq!(judge("removed", "nats-9", &ALL), Verdict::Holds);
+    assert_eq!(judge("removed", "nats-9", &ALL), Verdict::Passes);
     assert_eq!(
         judge("removed", "nats-9", &["nats-0"]),
         Verdict::unknown("no response from the meta leader")

@@ -4,7 +4,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::engine::condition::Condition;
-use crate::engine::removal::holds_if;
+use crate::engine::removal::passes_if;
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
 use crate::engines::postgres;
 use crate::model::{Code, Known, Objection, Rule, Topology, Verdict};
@@ -69,7 +69,7 @@ impl Condition for RemovalCheck {
             Known::Unknown(why) => {
                 Verdict::unknown(format!("the member list of Patroni is unknown ({why})"))
             }
-            Known::Value(names) => holds_if(!names.contains(member), || {
+            Known::Value(names) => passes_if(!names.contains(member), || {
                 format!("Patroni still lists {member}: it drops a member when its ttl expires")
             }),
         }

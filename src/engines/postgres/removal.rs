@@ -7,7 +7,7 @@ use super::operations::{CREATE_SLOTS, DROP_SLOTS};
 use super::slots::lost_with_volume_note;
 use super::topology::read_pods;
 use crate::engine::condition::Condition;
-use crate::engine::removal::{check_no_followers, holds_if, observed_undo};
+use crate::engine::removal::{check_no_followers, observed_undo, passes_if};
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
 use crate::model::{Known, Member, Objection, PodName, Role, Rule, Topology, Verdict};
 use crate::phrase::bytes;
@@ -221,14 +221,14 @@ impl Condition for RemovalCheck {
                 Verdict::unknown(format!("replication slots of {pod} are unknown ({why})"))
             }
             (Self::SlotInactive { slot }, None) => {
-                holds_if(find(slot).is_none_or(|one| !one.active), || {
+                passes_if(find(slot).is_none_or(|one| !one.active), || {
                     format!("slot {slot} is still active on {pod}")
                 })
             }
-            (Self::SlotDropped { slot }, None) => holds_if(find(slot).is_none(), || {
+            (Self::SlotDropped { slot }, None) => passes_if(find(slot).is_none(), || {
                 format!("slot {slot} still exists on {pod}")
             }),
-            (Self::SlotExists { slot }, None) => holds_if(find(slot).is_some(), || {
+            (Self::SlotExists { slot }, None) => passes_if(find(slot).is_some(), || {
                 format!("slot {slot} does not exist on {pod}")
             }),
         }
@@ -239,8 +239,8 @@ fn judge_streaming(member: &Member) -> Verdict {
     let pod = &member.pod;
     match (&member.role, &member.receiving) {
         (Known::Value(Role::Primary), _) => Verdict::broken(format!("{pod} is now a primary")),
-        _ if member.awaits_delay => Verdict::Holds,
-        (_, Some(Known::Value(true))) => Verdict::Holds,
+        _ if member.awaits_delay => Verdict::Passes,
+        (_, Some(Known::Value(true))) => Verdict::Passes,
         (_, Some(Known::Value(false))) => {
             Verdict::not_yet(format!("{pod} does not receive WAL yet"))
         }

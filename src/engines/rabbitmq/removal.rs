@@ -12,7 +12,7 @@ use crate::engine::condition::{Condition, WithId};
 use crate::engine::operation::Parameter::{NodeName, OneOf, Text};
 use crate::engine::operation::{Definition, operations};
 use crate::engine::removal::{
-    ClusterAdmin, current_objections, holds_if, none_remaining, observed_undo, other_cluster,
+    ClusterAdmin, current_objections, none_remaining, observed_undo, other_cluster, passes_if,
 };
 use crate::engine::script::change_argv;
 use crate::engine::shortage::{SAFE_SIZE, quorum_at_risk};
@@ -449,12 +449,12 @@ impl Condition for WithId<NodeState> {
         let (node, mut others) = (&self.id, probed_pods.except(pod));
         let verdict = match self.condition {
             NodeState::Removed => others.find_map(ProbedPod::server).map(|(_, cluster)| {
-                holds_if(!cluster.nodes().any(|one| one == node), || {
+                passes_if(!cluster.nodes().any(|one| one == node), || {
                     format!("the cluster still lists {pod}")
                 })
             }),
             NodeState::Drained => others.find_map(ProbedPod::server).map(|(_, cluster)| {
-                holds_if(cluster.in_maintenance(node), || {
+                passes_if(cluster.in_maintenance(node), || {
                     format!("{pod} is not in maintenance mode yet")
                 })
             }),

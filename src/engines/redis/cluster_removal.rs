@@ -229,20 +229,20 @@ impl Condition for WithId<NodeState> {
 /// Judges whether no other node lists the removed one.
 fn is_removed(name: &str, id: &str, probed_pods: &ProbedPods<'_>) -> Verdict {
     let others = probed_pods.except(name);
-    let others = others.fold(Verdict::Holds, |sum, probed| {
+    let others = others.fold(Verdict::Passes, |sum, probed| {
         sum.and(match probed.nodes() {
             None => Verdict::unknown(format!("the node list of {} is unknown", probed.name())),
             Some(nodes) if nodes.node(id).is_some() => {
                 Verdict::not_yet(format!("{} still lists {name}", probed.name()))
             }
-            Some(_) => Verdict::Holds,
+            Some(_) => Verdict::Passes,
         })
     });
     // The pod may be gone already. As long as it runs, it must not list other nodes either.
     let myself = probed_pods.named(name).and_then(ProbedPod::nodes);
     let alone = myself.is_none_or(Nodes::is_alone);
     others.and(if alone {
-        Verdict::Holds
+        Verdict::Passes
     } else {
         Verdict::not_yet(format!("{name} still lists other nodes"))
     })
@@ -253,9 +253,9 @@ fn has_rejoined(name: &str, id: &str, master: &str, probed_pods: &ProbedPods<'_>
     let Some(probed) = probed_pods.named(name) else {
         return Verdict::unknown(format!("pod {name} not found"));
     };
-    let known = probed_pods.iter().fold(Verdict::Holds, |sum, probed| {
+    let known = probed_pods.iter().fold(Verdict::Passes, |sum, probed| {
         sum.and(match probed.nodes().map(|nodes| nodes.node(id)) {
-            Some(Some(node)) if !node.is_failing => Verdict::Holds,
+            Some(Some(node)) if !node.is_failing => Verdict::Passes,
             Some(_) => Verdict::not_yet(format!(
                 "{} does not list {name} as healthy yet",
                 probed.name()
@@ -266,7 +266,7 @@ fn has_rejoined(name: &str, id: &str, master: &str, probed_pods: &ProbedPods<'_>
     let upstream = probed.server().and_then(|server| server.upstream.as_ref());
     let is_replicating = master.is_empty() || upstream.is_some_and(|upstream| upstream.is_up);
     known.and(if is_replicating {
-        Verdict::Holds
+        Verdict::Passes
     } else {
         Verdict::not_yet(format!("{name} does not replicate from its master yet"))
     })

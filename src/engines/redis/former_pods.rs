@@ -9,7 +9,7 @@ use super::sentinel::{Address, MonitoredMaster};
 use super::topology::{ProbedPod, ProbedPods, read_pods};
 use crate::engine::ProbeAnswers;
 use crate::engine::condition::Condition;
-use crate::engine::removal::holds_if;
+use crate::engine::removal::passes_if;
 use crate::model::{Known, Verdict};
 use crate::plan::{AppliedWhen, Effect, Process, Step, Timeout, Undo, When};
 
@@ -219,7 +219,7 @@ impl Condition for Listing {
                         .all(|(most, count)| most.parse().is_ok_and(|most: usize| count <= most))
                 }
             };
-            lists_all(own, view, all).and(holds_if(is_within, || {
+            lists_all(own, view, all).and(passes_if(is_within, || {
                 format!("{} lists a former pod", own.sentinel_name())
             }))
         };
@@ -257,7 +257,7 @@ fn reaches_master(monitored: &MonitoredMaster, probed_pods: &ProbedPods<'_>) -> 
     let is_reached = monitored.master.is_up
         && !monitored.failover_in_progress
         && !probed_pods.iter().any(is_silent);
-    holds_if(is_reached, || {
+    passes_if(is_reached, || {
         format!(
             "the master of {} is down, or is being replaced",
             monitored.name

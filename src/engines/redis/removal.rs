@@ -215,7 +215,7 @@ fn judge_replicating(pod: &str, topology: &Topology) -> Verdict {
             Verdict::unknown(format!("the role of {pod} is unknown ({why})"))
         }
         Some((Known::Value(Role::Primary), _)) => Verdict::broken(format!("{pod} is a master now")),
-        Some((Known::Value(_), Some(Known::Value(true)))) => Verdict::Holds,
+        Some((Known::Value(_), Some(Known::Value(true)))) => Verdict::Passes,
         Some((Known::Value(_), _)) => {
             Verdict::not_yet(format!("{pod} does not replicate from its master yet"))
         }
@@ -224,7 +224,7 @@ fn judge_replicating(pod: &str, topology: &Topology) -> Verdict {
 
 fn is_disconnected(name: &str, ip: &str, probed_pods: &ProbedPods<'_>) -> Verdict {
     let others = probed_pods.except(name);
-    others.fold(Verdict::Holds, |sum, probed| {
+    others.fold(Verdict::Passes, |sum, probed| {
         sum.and(match &probed.server {
             Err(why) => Verdict::unknown(format!(
                 "the replicas of {} are unknown ({why})",
@@ -242,7 +242,7 @@ fn is_disconnected(name: &str, ip: &str, probed_pods: &ProbedPods<'_>) -> Verdic
                         "{} still lists {name} as its replica",
                         probed.name()
                     )),
-                    None => Verdict::Holds,
+                    None => Verdict::Passes,
                 }
             }
         })

@@ -431,7 +431,7 @@ fn every_remaining_sentinel_forgets_the_removed_member() {
         ..
     }) = judge("node", &outputs, check)
     else {
-        panic!("the check holds before the reset")
+        panic!("the check passes before the reset")
     };
     assert_eq!(why, "the sentinel of node-0 lists a former pod");
     // The check does not hold either while the sentinel has not found the others again.
@@ -586,7 +586,7 @@ fn a_node_is_removed_only_without_slots_and_when_all_others_have_forgotten_it() 
     };
     assert!(judge("shard", &outputs, left).is(ObjectionKind::Transient));
     let after = answers("left", &SHARD);
-    assert_eq!(judge("shard", &after, left), Verdict::Holds);
+    assert_eq!(judge("shard", &after, left), Verdict::Passes);
     assert!(
         judge("shard", &after[1..], left).is(ObjectionKind::Unknown),
         "shard-0 did not respond"

@@ -13,7 +13,7 @@ use crate::engine::condition::{Condition, WithId};
 use crate::engine::operation::Parameter::{Optional, Word};
 use crate::engine::operation::operations;
 use crate::engine::probed::ProbedPod;
-use crate::engine::removal::{holds_if, none_remaining, observed_undo, one_per_run};
+use crate::engine::removal::{none_remaining, observed_undo, one_per_run, passes_if};
 use crate::engine::script::change_argv;
 use crate::engine::shortage::SAFE_SIZE;
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
@@ -321,7 +321,7 @@ impl Condition for WithId<ServerState> {
         };
         let table_count = tables.tables_on(server).len();
         let copied = || {
-            holds_if(tables.status.iter().all(super::Status::is_ready), || {
+            passes_if(tables.status.iter().all(super::Status::is_ready), || {
                 "replicas are still backfilling".to_owned()
             })
         };
@@ -332,7 +332,7 @@ impl Condition for WithId<ServerState> {
                     .iter()
                     .flat_map(|table| &table.shards)
                     .any(|shard| shard.is_on(server));
-                holds_if(!listed, || format!("table_config still lists {pod}"))
+                passes_if(!listed, || format!("table_config still lists {pod}"))
             }
             ServerState::Empty => copied().and(none_remaining(
                 table_count,
@@ -341,7 +341,7 @@ impl Condition for WithId<ServerState> {
             )),
             ServerState::Restored { tables: expected } => {
                 let expected = expected.parse().unwrap_or(usize::MAX);
-                copied().and(holds_if(table_count >= expected, || {
+                copied().and(passes_if(table_count >= expected, || {
                     format!("{pod} has replicas of only {}", count(table_count, "table"))
                 }))
             }
@@ -350,7 +350,7 @@ impl Condition for WithId<ServerState> {
                 let led = all
                     .filter(|shard| shard.primary_replicas == [server])
                     .count();
-                copied().and(holds_if(led.to_string() == *shards, || {
+                copied().and(passes_if(led.to_string() == *shards, || {
                     format!("{pod} leads {}", count(led, "shard"))
                 }))
             }
@@ -360,10 +360,10 @@ impl Condition for WithId<ServerState> {
                     .flat_map(|shard| &shard.replicas)
                     .filter(|copy| copy.server == server);
                 let is_listed = tables.servers.iter().any(|one| one.name == server);
-                holds_if(is_listed, || {
+                passes_if(is_listed, || {
                     format!("{pod} has not joined the cluster yet")
                 })
-                .and(holds_if(own.all(|copy| copy.state == "ready"), || {
+                .and(passes_if(own.all(|copy| copy.state == "ready"), || {
                     format!("replicas on {pod} are still backfilling")
                 }))
             }

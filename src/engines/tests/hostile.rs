@@ -411,7 +411,7 @@ pub(super) static SCENES: LazyLock<Vec<Scene>> = LazyLock::new(scenes);
 fn for_every_engine<C: Strategy>(
     default_cases: u32,
     cases: &C,
-    holds: impl Fn(&Scene, C::Value) -> Result<(), TestCaseError>,
+    passes: impl Fn(&Scene, C::Value) -> Result<(), TestCaseError>,
 ) {
     let config = if is_extended_run() {
         ProptestConfig::default()
@@ -429,7 +429,7 @@ fn for_every_engine<C: Strategy>(
     };
     let failed = SCENES.iter().filter_map(|scene| {
         let error = TestRunner::new(config.clone())
-            .run(cases, |case| holds(scene, case))
+            .run(cases, |case| passes(scene, case))
             .err()?;
         Some(format!("{}: {error}", scene.engine.name))
     });

@@ -250,7 +250,7 @@ pub(crate) fn judge(
 /// The reason why a check does not hold; empty if it does.
 pub(crate) fn why(verdict: Verdict) -> String {
     match verdict {
-        Verdict::Holds => String::new(),
+        Verdict::Passes => String::new(),
         Verdict::Fails(Objection { reason: why, .. }) => why,
     }
 }

@@ -9,7 +9,7 @@ use crate::engine::condition::{Condition, WithId};
 use crate::engine::operation::Parameter::{OneOf, Word};
 use crate::engine::operation::operations;
 use crate::engine::removal::{
-    ClusterAdmin, current_objections, holds_if, last_pod, none_remaining, observed_undo,
+    ClusterAdmin, current_objections, last_pod, none_remaining, observed_undo, passes_if,
 };
 use crate::engine::script::change_argv;
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
@@ -216,7 +216,7 @@ impl Condition for WithId<ServerState> {
             ServerState::Blacklisted | ServerState::NotBlacklisted => universes
                 .find_map(|universe| universe.blacklist.as_ref().ok())
                 .map(|blacklist| {
-                    holds_if(
+                    passes_if(
                         blacklist.contains(server) == (self.condition == ServerState::Blacklisted),
                         || format!("the blacklist entry of {server} has not changed yet"),
                     )
@@ -237,7 +237,7 @@ impl Condition for WithId<ServerState> {
                     let alive = servers
                         .iter()
                         .any(|row| row.address == server && row.is_alive());
-                    holds_if(!alive, || {
+                    passes_if(!alive, || {
                         format!("the masters still report {server} as alive")
                     })
                 }),

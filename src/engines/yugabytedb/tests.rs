@@ -214,7 +214,7 @@ fn remaining_tablets_are_counted_by_the_server_itself() {
             },
         )
     };
-    assert_eq!(judge("blacklisted", &outputs), Verdict::Holds);
+    assert_eq!(judge("blacklisted", &outputs), Verdict::Passes);
     assert!(judge("not-blacklisted", &outputs).is(ObjectionKind::Transient));
     assert!(judge("dead", &outputs).is(ObjectionKind::Transient));
     let Verdict::Fails(Objection {
@@ -232,7 +232,7 @@ fn remaining_tablets_are_counted_by_the_server_itself() {
             "empty",
             &replace_in_outputs(&outputs, "0123456789abcdef0123456789abcdef", "-")
         ),
-        Verdict::Holds
+        Verdict::Passes
     );
     assert!(judge("empty", &[]).is(ObjectionKind::Unknown));
     assert!(judge("dead", &[]).is(ObjectionKind::Unknown));

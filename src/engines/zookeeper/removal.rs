@@ -8,7 +8,7 @@ use super::topology::{hidden_vote, read_pods, voting_group};
 use crate::engine::condition::{Condition, WithId};
 use crate::engine::operation::Parameter::{Host, Number, Optional, Word};
 use crate::engine::operation::operations;
-use crate::engine::removal::{ClusterAdmin, holds_if, observed_undo};
+use crate::engine::removal::{ClusterAdmin, observed_undo, passes_if};
 use crate::engine::script::change_argv;
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
 use crate::model::{Objection, Rule, Verdict};
@@ -159,7 +159,7 @@ impl Condition for WithId<ServerState> {
         let probed_pods = read_pods(answers.pods, answers.outputs);
         let should_be_listed = match self.condition {
             ServerState::NotLeader => {
-                return holds_if(!voting_group(&probed_pods).is_leader(pod), || {
+                return passes_if(!voting_group(&probed_pods).is_leader(pod), || {
                     format!("{pod} has not stepped down yet")
                 });
             }
@@ -176,7 +176,7 @@ impl Condition for WithId<ServerState> {
                 Err(why) => {
                     Verdict::unknown(format!("{name} does not report its server list ({why})"))
                 }
-                Ok(listed) if listed.contains_key(&self.id) == should_be_listed => Verdict::Holds,
+                Ok(listed) if listed.contains_key(&self.id) == should_be_listed => Verdict::Passes,
                 Ok(_) if should_be_listed => {
                     Verdict::not_yet(format!("{name} does not list {pod}"))
                 }

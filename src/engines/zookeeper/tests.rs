@@ -270,16 +270,19 @@ fn a_server_is_removed_only_when_every_other_server_reports_it() {
     };
     assert_eq!(
         judge(&answers("removed", &THREE), "unlisted"),
-        Verdict::Holds
+        Verdict::Passes
     );
     assert_eq!(
         judge(&answers("healthy", &THREE), "unlisted"),
         Verdict::not_yet("zk-0 still lists zk-2")
     );
-    assert_eq!(judge(&answers("healthy", &THREE), "listed"), Verdict::Holds);
+    assert_eq!(
+        judge(&answers("healthy", &THREE), "listed"),
+        Verdict::Passes
+    );
     assert_eq!(
         judge(&answers("removed", &THREE), "not-leader"),
-        Verdict::Holds
+        Verdict::Passes
     );
     let handover = [
         answers("removed", &THREE[..2]),

@@ -150,7 +150,7 @@ impl Router<'_> {
                 "writes paused a second time, because {member} was not ready: {why}"
             ));
         } else {
-            self.cluster.note_route_held();
+            self.cluster.note_route_lasted();
         }
         self.restore(&services).await?;
         Ok(StageProgress::Done)

@@ -9,7 +9,7 @@ use crate::model::{Revision, STRATEGY_ANNOTATION};
 use crate::phrase::text;
 use crate::plan::WorkloadRef;
 
-/// Whether another user or controller has set the update strategy since the hold, which made this
+/// Whether another user or controller has set the update strategy since the freeze, which made this
 /// program its only field manager.
 fn is_strategy_set_by_others(set: &StatefulSet) -> bool {
     let others = set
@@ -42,17 +42,17 @@ pub(super) fn require_observed(set: &StatefulSet) -> Result<(), ClusterError> {
 ///
 /// # Errors
 /// [`ClusterError::Conflict`] if the restored strategy would restart pods.
-pub(in crate::execute) async fn hold(
+pub(in crate::execute) async fn freeze(
     cluster: &Cluster,
     set: &WorkloadRef,
-    held: bool,
+    frozen: bool,
     mode: RequestMode,
 ) -> Result<(), ClusterError> {
     let found = statefulset::read(cluster, set).await?;
     let saved = found.annotation(STRATEGY_ANNOTATION);
     let own = &found.json()["spec"]["updateStrategy"];
 
-    let (strategy, annotation) = if held {
+    let (strategy, annotation) = if frozen {
         if found.is_on_delete() {
             return Ok(());
         }
@@ -63,7 +63,7 @@ pub(in crate::execute) async fn hold(
             return Ok(());
         };
         if !found.is_on_delete() || is_strategy_set_by_others(&found) {
-            // Another user or controller has set a strategy since the hold.
+            // Another user or controller has set a strategy since the freeze.
             (own.clone(), Value::Null)
         } else {
             (restored_strategy(&found, saved)?, Value::Null)
@@ -78,7 +78,7 @@ pub(in crate::execute) async fn hold(
         .with_mode(mode)
         .patch_unchanged(&found, patch)
         .await?;
-    if !held {
+    if !frozen {
         statefulset::disown(cluster, set, "updateStrategy", mode).await;
     }
     Ok(())

@@ -188,7 +188,7 @@ impl Sender<'_> {
             }
             Need::FileOwners(relocation) => {
                 match Box::pin(self.migration(relocation).check_owners()).await {
-                    Ok(Verdict::Holds) => None,
+                    Ok(Verdict::Passes) => None,
                     // The first pass of the copy finds the same, while the member still runs.
                     Ok(Verdict::Fails(objection)) if objection.is_unknown() => {
                         Some(Problem::Skipped(objection.reason))
@@ -436,7 +436,9 @@ impl Sender<'_> {
             Request::Annotate { key, value } => {
                 statefulset::annotate(cluster, workload, key, value, DryRun).await
             }
-            Request::HoldRollout { set, held } => rollout::hold(cluster, set, *held, DryRun).await,
+            Request::FreezeRollout { set, frozen } => {
+                rollout::freeze(cluster, set, *frozen, DryRun).await
+            }
             Request::SetTemplate { set, from, to } => {
                 rollout::set_template(cluster, set, from, to, DryRun).await
             }

@@ -120,9 +120,9 @@ pub(super) enum Request<'a> {
         key: &'a str,
         value: &'a str,
     },
-    HoldRollout {
+    FreezeRollout {
         set: &'a WorkloadRef,
-        held: bool,
+        frozen: bool,
     },
     SetTemplate {
         set: &'a WorkloadRef,
@@ -298,8 +298,11 @@ impl<'a> Needs<'a> {
                 }
             }
             Effect::Annotate { key, value } => self.request(Request::Annotate { key, value }),
-            Effect::HoldRollout { set, held } => {
-                self.request(Request::HoldRollout { set, held: *held });
+            Effect::FreezeRollout { set, frozen } => {
+                self.request(Request::FreezeRollout {
+                    set,
+                    frozen: *frozen,
+                });
             }
             Effect::SetTemplate { set, from, to } => {
                 self.request(Request::SetTemplate { set, from, to });

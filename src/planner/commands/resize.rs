@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 
-use super::restart::hold_step;
+use super::restart::freeze_step;
 use super::restart::storage::members;
 use crate::engine::FixedSettings;
 use crate::model::{
@@ -210,18 +210,18 @@ pub fn resize_containers(
     let steps = if set.update == UpdateStrategy::OnDelete {
         vec![template]
     } else {
-        let hold = hold_step(set, true);
+        let freeze = freeze_step(set, true);
         let undo = Undo::by(
-            hold.effect.clone(),
-            hold.applied_when.clone(),
-            hold.ensures.clone(),
+            freeze.effect.clone(),
+            freeze.applied_when.clone(),
+            freeze.ensures.clone(),
         );
         vec![
-            hold,
+            freeze,
             template,
             Step {
                 undo,
-                ..hold_step(set, false)
+                ..freeze_step(set, false)
             },
         ]
     };

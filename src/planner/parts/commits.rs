@@ -23,7 +23,7 @@ pub(crate) fn required_replicas(situation: &Situation<'_>, member: &PodName) -> 
 pub(crate) fn check_after_restart(situation: &Situation<'_>, member: &PodName) -> Option<Check> {
     if !situation.is_primary(member)
         || required_replicas(situation, member) == 0
-        || judge(situation, member) != Verdict::Holds
+        || judge(situation, member) != Verdict::Passes
     {
         return None;
     }
@@ -67,6 +67,6 @@ pub(crate) fn judge(situation: &Situation<'_>, primary: &PodName) -> Verdict {
     }
     match topology.finding_about(primary, Code::MinReplicasUnmet) {
         Some(finding) => Verdict::not_yet(finding.message()),
-        None => Verdict::Holds,
+        None => Verdict::Passes,
     }
 }

@@ -628,7 +628,7 @@ pub(crate) fn judge_like(
         .filter(|key| !except.contains(&key.word()))
         .collect();
     if keys.is_empty() {
-        return Verdict::Holds;
+        return Verdict::Passes;
     }
     Verdict::broken(format!("{member} and {other} differ in {}", all(&keys)))
 }
@@ -648,7 +648,7 @@ pub(crate) fn judge_with(
         .filter(|entry| !present.contains(entry))
         .collect();
     if lost.is_empty() {
-        return Verdict::Holds;
+        return Verdict::Passes;
     }
     Verdict::broken(format!("{member} has lost {}", list(&lost)))
 }

@@ -33,7 +33,7 @@ impl Draft {
             return;
         };
         add_new(&mut first.requires, mem::take(&mut self.next_requires));
-        phase.holds.extend_from_slice(&self.invariants);
+        phase.invariants.extend_from_slice(&self.invariants);
 
         let undo = mem::take(&mut self.next_undo);
         add_new(&mut phase.undo.requires, undo.requires);

@@ -58,7 +58,7 @@ pub(crate) fn check_volume_exists(
 
     // A rebuild would be refused.
     if check_other_copies(situation, member).is_some()
-        || clients::no_writes_routed(situation, member) != Verdict::Holds
+        || clients::no_writes_routed(situation, member) != Verdict::Passes
     {
         return Some(objection);
     }

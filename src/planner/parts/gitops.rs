@@ -39,16 +39,16 @@ pub(crate) fn revert_notes(situation: &Situation<'_>, to: u32) -> Vec<Text> {
         .collect()
 }
 
-/// The note on a rollout hold that outlasts its command. This program stays the field manager of
+/// The note on a rollout freeze that outlasts its command. This program stays the field manager of
 /// the update strategy meanwhile, so that a server-side apply cannot restart the primary.
-pub fn rollout_hold_note(situation: &Situation<'_>) -> Option<Text> {
+pub fn rollout_freeze_note(situation: &Situation<'_>) -> Option<Text> {
     let owner = situation.database.head.owner.as_ref()?;
     if !owner.is_gitops || owner.reverts {
         return None;
     }
     Some(
         "until then, an upgrade of a chart that sets RollingUpdate fails (Helm 4), or ends the \
-         hold (Helm 3)"
+         freeze (Helm 3)"
             .into(),
     )
 }

@@ -94,7 +94,7 @@ pub fn why_pod_must_be_replaced(
     }
 
     // The controller does not replace a failing pod when its template is corrected.
-    let next_revision = if set.is_held_by_partition(set.ordinal_of(member.as_str())?) {
+    let next_revision = if set.is_below_partition(set.ordinal_of(member.as_str())?) {
         &set.status.current_revision
     } else {
         &set.status.update_revision

@@ -12,7 +12,7 @@ use crate::planner::Situation;
 pub(crate) fn is_ready(row: &Row) -> Verdict {
     let pod = &row.pod;
     match &row.state {
-        PodState::Ready => Verdict::Holds,
+        PodState::Ready => Verdict::Passes,
         PodState::Terminating => Verdict::not_yet(format!("{pod} is terminating")),
         PodState::Missing => Verdict::not_yet(format!("{pod} has no pod")),
         PodState::NotReady(why)
@@ -31,11 +31,11 @@ pub(crate) fn has_rejoined(situation: &Situation<'_>, pod: &PodName) -> Verdict 
         .primaries()
         .find(|member| member.pod != *pod);
     match (role, other_primary) {
-        (Some(Role::Primary), _) if situation.topology.has_independent_servers() => Verdict::Holds,
+        (Some(Role::Primary), _) if situation.topology.has_independent_servers() => Verdict::Passes,
         (Some(Role::Primary), Some(other)) if situation.topology.has_manual_roles() => {
             Verdict::broken(format!("{pod} and {} both accept writes", other.pod))
         }
-        (Some(Role::Primary | Role::StandbyLeader), None) => Verdict::Holds,
+        (Some(Role::Primary | Role::StandbyLeader), None) => Verdict::Passes,
         // An arbiter only votes.
         (Some(Role::Detached), Some(_))
             if member.is_some_and(|member| member.stores_data == Known::Value(false)) =>
@@ -43,8 +43,8 @@ pub(crate) fn has_rejoined(situation: &Situation<'_>, pod: &PodName) -> Verdict 
             has_all_copies(situation, pod)
         }
         (Some(Role::Peer), _) => is_in_sync(situation, pod).and(has_all_copies(situation, pod)),
-        (Some(Role::Replica), None) if follows_outside_server(situation, pod) => Verdict::Holds,
-        _ if rejected_login::follows_rejecting_primary(situation, pod) => Verdict::Holds,
+        (Some(Role::Replica), None) if follows_outside_server(situation, pod) => Verdict::Passes,
+        _ if rejected_login::follows_rejecting_primary(situation, pod) => Verdict::Passes,
         _ => is_in_sync(situation, pod),
     }
 }
@@ -113,7 +113,7 @@ pub(crate) fn is_in_sync(situation: &Situation<'_>, pod: &PodName) -> Verdict {
     }
 
     match &member.role {
-        Known::Unknown(_) if situation.engine.is_generic() => Verdict::Holds,
+        Known::Unknown(_) if situation.engine.is_generic() => Verdict::Passes,
         Known::Unknown(why) => Verdict::unknown(format!("the role of {pod} is unknown ({why})")),
         Known::Value(Role::Detached) => {
             Verdict::not_yet(format!("{pod} is not in the cluster yet"))
@@ -123,7 +123,7 @@ pub(crate) fn is_in_sync(situation: &Situation<'_>, pod: &PodName) -> Verdict {
         }
         Known::Value(Role::Replica) if topology.is_delayed(pod) => follows_with_delay(member),
         Known::Value(Role::Replica) => has_caught_up(member, situation.max_lag_bytes),
-        Known::Value(Role::Peer) => Verdict::Holds,
+        Known::Value(Role::Peer) => Verdict::Passes,
     }
 }
 
@@ -169,7 +169,7 @@ fn has_all_copies(situation: &Situation<'_>, pod: &PodName) -> Verdict {
     let missing =
         copies.find(|(_, copy)| copy.pod.as_ref() == Some(pod) && copy.state != CopyState::InSync);
     let Some((part, copy)) = missing else {
-        return Verdict::Holds;
+        return Verdict::Passes;
     };
     match (&copy.state, &part.name) {
         (CopyState::Behind(why), _) => Verdict::not_yet(why),
@@ -184,7 +184,7 @@ fn has_all_copies(situation: &Situation<'_>, pod: &PodName) -> Verdict {
 /// A delayed replica never catches up.
 fn follows_with_delay(replica: &Member) -> Verdict {
     if replica.awaits_delay || replica.receiving == Some(Known::Value(true)) {
-        return Verdict::Holds;
+        return Verdict::Passes;
     }
     Verdict::not_yet(format!("{} receives no changes", replica.pod))
 }
@@ -202,11 +202,11 @@ fn has_caught_up(replica: &Member, max_lag_bytes: u64) -> Verdict {
     }
 
     match (&lag.bytes, lag.delay_ms.value()) {
-        (Known::Unknown(_), _) if lag.is_short_delay() => Verdict::Holds,
+        (Known::Unknown(_), _) if lag.is_short_delay() => Verdict::Passes,
         (Known::Value(lag), _) if *lag > max_lag_bytes => {
             Verdict::not_yet(format!("{pod} is {} behind", bytes(*lag)))
         }
-        (Known::Value(_), _) | (Known::Unknown(_), Some(0)) => Verdict::Holds,
+        (Known::Value(_), _) | (Known::Unknown(_), Some(0)) => Verdict::Passes,
         (Known::Unknown(why), _) => {
             Verdict::unknown(format!("the lag of {pod} is unknown ({why})"))
         }

@@ -85,7 +85,7 @@ impl Awaited {
         for check in checks {
             let needs = Self::by_check(check, plan, step, snapshot);
             if !needs.is_empty()
-                && super::checks::judge(slice::from_ref(check), plan, snapshot) != Verdict::Holds
+                && super::checks::judge(slice::from_ref(check), plan, snapshot) != Verdict::Passes
             {
                 awaited.extend(needs);
             }

@@ -55,8 +55,8 @@ fn is_member(plan: &Plan, pod: &str) -> bool {
     split_ordinal(pod).is_some_and(|(stem, _)| plan.statefulsets().any(|set| set.name.0 == stem))
 }
 
-fn require(holds: bool, defect: impl Into<String>) -> Result<(), String> {
-    if holds { Ok(()) } else { Err(defect.into()) }
+fn require(passes: bool, defect: impl Into<String>) -> Result<(), String> {
+    if passes { Ok(()) } else { Err(defect.into()) }
 }
 
 fn validate_effect(plan: &Plan, effect: &Effect) -> Result<(), String> {
@@ -107,7 +107,7 @@ fn validate_effect(plan: &Plan, effect: &Effect) -> Result<(), String> {
             .chain(to)
             .any(|value| is_primary_label(key, value)),
         Effect::Annotate { key, .. } => key == SAFE_RESTART_ANNOTATION,
-        Effect::HoldRollout { set, .. } | Effect::SetTemplate { set, .. } => {
+        Effect::FreezeRollout { set, .. } | Effect::SetTemplate { set, .. } => {
             plan.statefulsets().any(|own| own == set)
         }
         Effect::DeletePod { grace_seconds, .. } => {

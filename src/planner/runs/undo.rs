@@ -182,7 +182,7 @@ fn reverse(
         ..plan
     };
     let phase = Phase {
-        holds_after_resume: Vec::from_iter(roles_known),
+        invariants_after_resume: Vec::from_iter(roles_known),
         ..Phase::of(steps)
     };
     (plan, phase)
@@ -382,7 +382,7 @@ pub fn lost_source(runs: &[&Run], member: &PodName, snapshot: &Snapshot) -> Opti
         }
     }
     match super::checks::are_claims_kept(snapshot, &sources) {
-        Verdict::Holds => None,
+        Verdict::Passes => None,
         Verdict::Fails(Objection { reason: why, .. }) => Some(why),
     }
 }
@@ -405,7 +405,7 @@ fn undo_preconditions(step: &Step) -> Vec<Check> {
         checks.push(Check::Set(SetHas::NoDeletion));
     }
     // The controller would replace the outdated pods at once, whatever their roles are.
-    if let Effect::HoldRollout { set, held: true } = &step.effect {
+    if let Effect::FreezeRollout { set, frozen: true } = &step.effect {
         checks.push(Check::Set(SetHas::UpdatedPods(set.clone())));
     }
 

@@ -136,7 +136,7 @@ fn check_order(context: &SetContext<'_>, topology: &Topology) -> Option<Finding>
     let last = set
         .ordinals()
         .next_back()
-        .filter(|last| set.replicas > 1 && !set.is_held_by_partition(*last))?;
+        .filter(|last| set.replicas > 1 && !set.is_below_partition(*last))?;
     let pod = set.pod_name(last);
     let is_first = set.update != UpdateStrategy::OnDelete
         && topology.primaries().map(|one| &one.pod).eq([&pod]);
@@ -144,7 +144,7 @@ fn check_order(context: &SetContext<'_>, topology: &Topology) -> Option<Finding>
     is_first.then(|| {
         Finding::new(Severity::Note, Code::RolloutOrder, &pod, predicate).option(
             "before you change the template",
-            context.plugin(Request::HoldRollout(set.name())),
+            context.plugin(Request::FreezeRollout(set.name())),
         )
     })
 }
@@ -162,12 +162,12 @@ fn check_on_delete(
     let Rollout::WaitsForDeletion { updated } = rollout else {
         let predicate = "has OnDelete, set by `rollout`";
         let evidence = "template changes reach no pod";
-        let held = finding(Severity::Note, predicate)
+        let frozen = finding(Severity::Note, predicate)
             .evidence(evidence)
-            .option("apply a change, or end the hold", command?.clone());
-        return context.workload.is_rollout_held().then_some(held);
+            .option("apply a change, or end the freeze", command?.clone());
+        return context.workload.is_rollout_frozen().then_some(frozen);
     };
-    let is_begun = *updated > 0 || context.workload.is_rollout_held();
+    let is_begun = *updated > 0 || context.workload.is_rollout_frozen();
     let severity = if is_begun && command.is_some() {
         Severity::Warning
     } else {

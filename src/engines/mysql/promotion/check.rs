@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::engine::ProbeAnswers;
 use crate::engine::condition::Condition;
-use crate::engine::removal::holds_if;
+use crate::engine::removal::passes_if;
 use crate::engines::mysql::findings::errant_transactions;
 use crate::engines::mysql::history::Gtids;
 use crate::engines::mysql::probed_pod::{ProbedPods, source};
@@ -72,16 +72,16 @@ impl Condition for PromotionCheck {
             Self::HasSource if server.channels.is_empty() => {
                 Verdict::broken(format!("the data of {pod} is that of a primary"))
             }
-            Self::HasSource | Self::Responds => Verdict::Holds,
+            Self::HasSource | Self::Responds => Verdict::Passes,
             Self::HasNoSource => {
-                holds_if(server.channels.is_empty(), || format!("{pod} is a replica"))
+                passes_if(server.channels.is_empty(), || format!("{pod} is a replica"))
             }
             Self::AtEndOf { primary } => all.judge(primary, |_, source| {
                 let lag = server
                     .channels
                     .first()
                     .map(|channel| topology::lag_bytes(source, channel));
-                holds_if(lag == Some(Known::Value(0)), || {
+                passes_if(lag == Some(Known::Value(0)), || {
                     format!("{pod} is catching up")
                 })
             }),
@@ -90,7 +90,7 @@ impl Condition for PromotionCheck {
                 .first()
                 .and_then(super::exchange::final_position)
             {
-                Some(found) if found == *position => Verdict::Holds,
+                Some(found) if found == *position => Verdict::Passes,
                 Some(found) => Verdict::broken(format!(
                     "{pod} has moved on to {found}: undo, and start a new failover"
                 )),
@@ -105,11 +105,11 @@ impl Condition for PromotionCheck {
             }
             Self::NoErrant { primary } => has_no_errant_transactions(pod, server, primary, all),
             Self::SemiSyncSource => {
-                holds_if(semi_sync::is_on(semi_sync::source_flag(server)), || {
+                passes_if(semi_sync::is_on(semi_sync::source_flag(server)), || {
                     format!("commits on {pod} do not wait for replicas")
                 })
             }
-            Self::SemiSyncReplica => holds_if(semi_sync::is_replica_active(server), || {
+            Self::SemiSyncReplica => passes_if(semi_sync::is_replica_active(server), || {
                 format!("{pod} does not acknowledge received transactions yet")
             }),
             Self::EnoughAcks => has_enough_acks(pod, server),
@@ -124,7 +124,7 @@ fn is_primary(pod: &str, server: &Server, probed_pods: &ProbedPods<'_>) -> Verdi
         topology::role(probed_pods, server)
     };
     match role {
-        Role::Primary => Verdict::Holds,
+        Role::Primary => Verdict::Passes,
         other @ (Role::Replica | Role::StandbyLeader | Role::Peer | Role::Detached) => {
             Verdict::not_yet(format!("{pod} has the role {}", other.word()))
         }
@@ -137,7 +137,7 @@ fn is_fenced(pod: &str, server: &Server) -> Verdict {
     if server.is_writable {
         return Verdict::broken(format!("{pod} is writable again: undo the switchover"));
     }
-    Verdict::Holds
+    Verdict::Passes
 }
 
 /// A restart of MariaDB ends the read-only default, and privileged clients then write there again.
@@ -164,7 +164,7 @@ fn replicates_from(
         |channel| source(probed_pods, channel).is_some_and(|source| source.name() == primary);
     match server.channels.iter().find(|channel| from(*channel)) {
         None => Verdict::not_yet(format!("{pod} does not replicate from {primary} yet")),
-        Some(channel) if channel.is_receiving() && channel.is_applying() => Verdict::Holds,
+        Some(channel) if channel.is_receiving() && channel.is_applying() => Verdict::Passes,
         Some(channel) => Verdict::not_yet(format!(
             "replication from {primary} to {pod} is not running yet ({})",
             channel.state()
@@ -220,7 +220,7 @@ fn has_no_errant_transactions(
         Err(why) => return Verdict::unknown(why),
     };
     match errant_transactions(new_primary, server) {
-        None => Verdict::Holds,
+        None => Verdict::Passes,
         Some(gtids) => Verdict::broken(format!(
             "{pod} has ACCEPTED WRITES that {primary} does not have, up to {gtids}: stop the \
              client, and copy them from the binary log of {pod}"
@@ -237,7 +237,7 @@ fn has_no_unreplicated_transactions(
 ) -> Verdict {
     match unreplicated_transactions(pod, server, primary, probed_pods) {
         Err(why) => Verdict::unknown(why),
-        Ok(missing) if missing.is_empty() => Verdict::Holds,
+        Ok(missing) if missing.is_empty() => Verdict::Passes,
         Ok(missing) => Verdict::broken(format!(
             "{pod} has transactions that {primary} does not have, and stays read-only without a \
              source: {missing}"
@@ -248,7 +248,7 @@ fn has_no_unreplicated_transactions(
 /// Whether enough replicas acknowledge the commits of a server.
 fn has_enough_acks(pod: &str, server: &Server) -> Verdict {
     match semi_sync::client_count(server) {
-        Some(number) if number >= semi_sync::required_acks(server) => Verdict::Holds,
+        Some(number) if number >= semi_sync::required_acks(server) => Verdict::Passes,
         Some(number) => Verdict::not_yet(format!(
             "{number} of {} required replicas acknowledge commits of {pod}",
             semi_sync::required_acks(server)
@@ -328,5 +328,5 @@ pub(super) fn has_all_transactions(
             }
         }
     }
-    Verdict::Holds
+    Verdict::Passes
 }

@@ -393,7 +393,7 @@ fn park(replica: &MemberServer) -> Step {
     )
 }
 
-/// Removes the replication source from the candidate's data. The checks `ready` no longer hold
+/// Removes the replication source from the candidate's data. The checks `ready` no longer pass
 /// afterwards, so a repeated step skips them.
 fn hand_over(to: &MemberServer, candidate: &Server, ready: Vec<Check>) -> Step {
     let name = &to.pod.name;

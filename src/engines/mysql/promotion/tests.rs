@@ -379,11 +379,11 @@ fn checks_of_a_switchover_are_judged_from_the_members_answers() {
             &NAMES.map(|name| answer(MY, scene, name)),
         )
     };
-    assert_eq!(judge("primary", "db-0", "healthy"), Verdict::Holds);
+    assert_eq!(judge("primary", "db-0", "healthy"), Verdict::Passes);
     assert!(judge("primary", "db-1", "healthy").is(ObjectionKind::Transient));
-    assert_eq!(judge("fenced", "db-1", "healthy"), Verdict::Holds);
+    assert_eq!(judge("fenced", "db-1", "healthy"), Verdict::Passes);
     assert!(judge("fenced", "db-0", "healthy").is(ObjectionKind::Permanent));
-    assert_eq!(judge("replicates-from", "db-1", "healthy"), Verdict::Holds);
+    assert_eq!(judge("replicates-from", "db-1", "healthy"), Verdict::Passes);
     assert!(judge("replicates-from", "db-1", "cut").is(ObjectionKind::Transient));
     assert!(judge("replicates-from", "db-2", "chained").is(ObjectionKind::Transient));
     assert!(judge("replicates-from", "db-2", "split").is(ObjectionKind::Permanent));
@@ -619,7 +619,7 @@ fn gtids_that_cannot_be_read_do_not_prove_that_the_old_primary_has_accepted_no_w
             &[old_primary, answer(MY, "healthy", "db-1")],
         )
     };
-    assert_eq!(with(ALL), Verdict::Holds);
+    assert_eq!(with(ALL), Verdict::Passes);
     assert!(with("garbled:x").is(ObjectionKind::Unknown));
 }
 
@@ -640,7 +640,7 @@ fn a_failed_primary_rejoins_only_without_unreplicated_transactions() {
         ]
     };
     let judge = |code, number| judge_rejoin(code, "db-0", "db-1", &with(number));
-    assert_eq!(judge("fully-replicated", 3), Verdict::Holds);
+    assert_eq!(judge("fully-replicated", 3), Verdict::Passes);
 
     let rest = ALL.replace("1-3", "4-5");
     let why = format!(
@@ -665,7 +665,7 @@ fn transactions_of_a_failed_mariadb_primary_are_looked_up_in_the_new_primarys_bi
             &without_primary(MARIA, "orphaned", replacement),
         )
     };
-    assert_eq!(contained("db-2", "db-1", UNCHANGED), Verdict::Holds);
+    assert_eq!(contained("db-2", "db-1", UNCHANGED), Verdict::Passes);
     let why = "db-1 has transactions that db-2 does not have, and stays read-only without a \
                source: 0-100-8";
     assert_eq!(contained("db-1", "db-2", UNCHANGED), Verdict::broken(why));
@@ -870,7 +870,7 @@ fn a_failover_candidate_must_have_executed_everything_it_received() {
         }
         outputs
     };
-    assert_eq!(judge(&cut("", "", "")), Verdict::Holds);
+    assert_eq!(judge(&cut("", "", "")), Verdict::Passes);
     let source = ALL.split(':').next().expect("a source");
     let executed = |last| format!("gtid_executed\t{source}:1-{last}");
     let late = judge(&cut("db-1", &executed(3), &executed(2)));
@@ -965,7 +965,7 @@ fn a_failover_stops_if_the_candidate_has_discarded_its_relay_log() {
             },
         )
     };
-    assert_eq!(judge(&state), Verdict::Holds);
+    assert_eq!(judge(&state), Verdict::Passes);
     let restarted = judge(&state.replace(ALL, &applied));
     let Verdict::Fails(Objection { kind, reason, .. }) = &restarted else {
         panic!("{restarted:?}");

@@ -231,7 +231,7 @@ fn judge_is_leader(member: &Member, topology: &Topology) -> Verdict {
         (Known::Value(Role::Primary), Some(other)) => {
             Verdict::broken(format!("{pod} and {other} both accept writes"))
         }
-        (Known::Value(Role::Primary), None) => Verdict::Holds,
+        (Known::Value(Role::Primary), None) => Verdict::Passes,
         (_, Some(other)) => Verdict::not_yet(format!("{other} is the leader, not {pod}")),
         (_, None) => Verdict::not_yet(format!("{pod} is not the leader yet")),
     }
@@ -250,12 +250,12 @@ fn judge_streams_from(member: &Member, leader: &str, topology: &Topology) -> Ver
         return Verdict::broken(format!("{pod} and {leader} both accept writes"));
     }
     if topology.is_delayed(pod) {
-        return Verdict::Holds;
+        return Verdict::Passes;
     }
     let is_receiving = member.receiving == Some(Known::Value(true));
     match (member.timeline, primary.timeline) {
         (Some(timeline), Some(leader_timeline)) if timeline == leader_timeline && is_receiving => {
-            Verdict::Holds
+            Verdict::Passes
         }
         (Some(timeline), Some(leader_timeline)) if timeline != leader_timeline => Verdict::not_yet(
             format!("{pod} is on timeline {timeline}, not {leader_timeline}"),

@@ -261,12 +261,12 @@ fn checks_are_judged_by_the_state_of_the_servers() {
             ENGINE.judge(&check, answers)
         })
     };
-    assert_eq!(judge("sync", "is-leader", "pg-0"), Verdict::Holds);
+    assert_eq!(judge("sync", "is-leader", "pg-0"), Verdict::Passes);
     assert_eq!(
         judge("sync", "is-leader", "pg-1"),
         Verdict::not_yet("pg-0 is the leader, not pg-1")
     );
-    assert_eq!(judge("sync", "streams-from", "pg-1"), Verdict::Holds);
+    assert_eq!(judge("sync", "streams-from", "pg-1"), Verdict::Passes);
     assert_eq!(
         judge("sync", "streams-from", "pg-0"),
         Verdict::broken("pg-0 and pg-0 both accept writes")

@@ -1,4 +1,4 @@
-//! PgBouncer in front of PostgreSQL: where its pools connect, and the commands that hold their
+//! PgBouncer in front of PostgreSQL: where its pools connect, and the commands that pause their
 //! clients during a switchover.
 //!
 //! Everything runs in the container of PgBouncer, with a login that is found there (`console.sh`).
@@ -154,7 +154,7 @@ pub fn verify(pools: &[&Pool]) -> Operation {
     with_pools(&VERIFY_POOLS, &[], pools)
 }
 
-/// Holds the clients of the pools, for at most this many seconds.
+/// Pauses the clients of the pools, for at most this many seconds.
 pub fn pause(pools: &[&Pool], seconds: u64) -> Operation {
     with_pools(
         &PAUSE_POOLS,

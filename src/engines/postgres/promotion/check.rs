@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::engine::ProbeAnswers;
 use crate::engine::condition::Condition;
-use crate::engine::removal::holds_if;
+use crate::engine::removal::passes_if;
 use crate::engines::postgres::server::Server;
 use crate::engines::postgres::topology::{ProbedPod, ProbedPods, read_pods};
 use crate::model::Verdict;
@@ -66,8 +66,8 @@ impl Condition for PromotionCheck {
             Self::RetainsWal { primary, slots } => with_server(all, primary, |primary| {
                 super::consumers::retains_wal(server, primary, slots)
             }),
-            Self::Primary => holds_if(!server.in_recovery, || format!("{pod} is a standby")),
-            Self::InRecovery => holds_if(server.in_recovery, || format!("{pod} is the primary")),
+            Self::Primary => passes_if(!server.in_recovery, || format!("{pod} is a standby")),
+            Self::InRecovery => passes_if(server.in_recovery, || format!("{pod} is the primary")),
             Self::RestartedAsStandby { candidate, started } => {
                 restarted_as_standby(pod, server, candidate, started, all)
             }
@@ -78,19 +78,19 @@ impl Condition for PromotionCheck {
             Self::MostWal => super::repair::has_most_wal(pod, server, all),
             Self::StreamsFrom { primary } => streams_from(pod, server, primary, all),
             Self::PastCheckpoint { primary } => is_past_checkpoint(pod, server, primary, all),
-            Self::Disconnected => holds_if(server.streaming_from().is_none(), || {
+            Self::Disconnected => passes_if(server.streaming_from().is_none(), || {
                 format!("{pod} still receives WAL")
             }),
             Self::TookOver { system } if server.system_identifier.as_ref() != Some(system) => {
                 Verdict::broken(format!("{pod} has started with another database"))
             }
             Self::TookOver { .. } => {
-                holds_if(!server.in_recovery, || format!("{pod} is in recovery"))
+                passes_if(!server.in_recovery, || format!("{pod} is in recovery"))
             }
             Self::AllStreaming if server.in_recovery => {
                 Verdict::broken(format!("{pod} is a standby"))
             }
-            Self::AllStreaming => Verdict::Holds,
+            Self::AllStreaming => Verdict::Passes,
         });
         if !matches!(self, Self::AllStreaming) {
             return own;
@@ -154,7 +154,7 @@ fn with_server(
 fn check_slots(pod: &str, server: &Server, slots: &str, should_exist: bool) -> Verdict {
     let exists = |name: &str| server.slots.iter().any(|slot| slot.slot_name == name);
     match slots.split(", ").find(|name| exists(name) != should_exist) {
-        None => Verdict::Holds,
+        None => Verdict::Passes,
         Some(name) if should_exist => {
             Verdict::not_yet(format!("slot {name} does not exist on {pod}"))
         }
@@ -194,7 +194,7 @@ fn restarted_as_standby(
             (Some(end), Some(old_wal_end), Some(new_wal_end))
                 if new_wal_end > end && new_wal_end >= old_wal_end =>
             {
-                Verdict::Holds
+                Verdict::Passes
             }
             (Some(_), Some(old_wal_end), Some(new_wal_end)) => Verdict::not_yet(format!(
                 "{candidate} is catching up: it has WAL up to {new_wal_end}, {pod} up to \
@@ -228,7 +228,7 @@ fn ready_to_stop(
         if !new.in_recovery {
             Verdict::broken(format!("{candidate} already accepts writes"))
         } else if is_streaming && new.timeline() == old.timeline() {
-            Verdict::Holds
+            Verdict::Passes
         } else {
             Verdict::not_yet(format!("{candidate} is not streaming from {pod}"))
         }
@@ -248,7 +248,7 @@ fn is_past_checkpoint(
             .and_then(|checkpoint| checkpoint.lsn);
         let is_past = checkpoint.is_some() && standby.replay_lsn > checkpoint;
         ready_to_stop(primary, old, pod, probed_pods)
-            .and(holds_if(is_past, || format!("{pod} is catching up")))
+            .and(passes_if(is_past, || format!("{pod} is catching up")))
     })
 }
 
@@ -264,11 +264,11 @@ fn streams_from(
         return Verdict::broken(format!("{pod} accepts writes: there are two primaries"));
     }
     if standby.is_delayed() {
-        return Verdict::Holds;
+        return Verdict::Passes;
     }
     with_server(probed_pods, primary, |primary_server| {
         if is_streaming_from(pod, standby, primary_server, probed_pods) {
-            Verdict::Holds
+            Verdict::Passes
         } else {
             Verdict::not_yet(format!("{pod} is not streaming from {primary} yet"))
         }

@@ -167,7 +167,7 @@ pub(super) fn retains_wal(standby: &Server, primary: &Server, slots: &str) -> Ve
             return Verdict::not_yet(format!("the consumer of slot {name} is catching up"));
         }
     }
-    Verdict::Holds
+    Verdict::Passes
 }
 
 fn check_capacity(switchover: &Switchover<'_>, carried: &[&SlotRow]) -> Option<Objection> {

@@ -564,5 +564,5 @@ pub(super) fn ready_to_promote(
             "{pod} has replayed WAL up to {replayed}, received up to {wal_end}"
         ));
     }
-    Verdict::Holds
+    Verdict::Passes
 }

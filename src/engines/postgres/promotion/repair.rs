@@ -163,7 +163,7 @@ pub(in crate::engines::postgres) fn repair(
     Some(repair)
 }
 
-/// Holds if all members are standbys of the same database, and none has more WAL than the
+/// Passes if all members are standbys of the same database, and none has more WAL than the
 /// candidate.
 pub(super) fn has_most_wal(
     name: &str,
@@ -183,10 +183,10 @@ pub(super) fn has_most_wal(
         Ok(server) if server.replay_lsn > candidate.replay_lsn => Verdict::broken(format!(
             "{other} has more WAL than {name}: promote {other} instead"
         )),
-        Ok(_) => Verdict::Holds,
+        Ok(_) => Verdict::Passes,
     };
     probed_pods
         .iter()
         .map(|probed| compare(probed.name()))
-        .fold(Verdict::Holds, Verdict::and)
+        .fold(Verdict::Passes, Verdict::and)
 }

@@ -408,7 +408,7 @@ fn the_old_primary_is_fenced_once_the_candidate_has_all_of_its_wal() {
     };
     assert_eq!(
         judge_restart("0/4027C38", "0/4027CB0", "0/4027CB0"),
-        Verdict::Holds
+        Verdict::Passes
     );
     for (end, old, new) in [
         ("0/4027C38", "0/4027CB0", "0/4027C38"),
@@ -425,7 +425,7 @@ fn the_old_primary_is_fenced_once_the_candidate_has_all_of_its_wal() {
 fn a_switchover_ends_with_one_primary_that_all_others_stream_from() {
     assert_eq!(
         Scene::new().judge("all-streaming", &[("pod", "db-0")]),
-        Verdict::Holds
+        Verdict::Passes
     );
     let two = Scene::new()
         .with(2, "/in_recovery", json!(false))
@@ -443,7 +443,7 @@ fn a_switchover_ends_with_one_primary_that_all_others_stream_from() {
     );
     assert!(matches!(
         Scene::new().judge("ready-to-stop", &[("pod", "db-0"), ("candidate", "db-1")]),
-        Verdict::Holds
+        Verdict::Passes
     ));
     let gone = Scene::new().with(0, "/in_recovery", json!(true));
     assert!(
@@ -608,7 +608,7 @@ fn a_failover_waits_until_no_standby_streams_and_all_wal_is_replayed() {
         scene.0[0] = Value::Null;
         scene.judge("ready-to-promote", &params)
     };
-    assert_eq!(gone(without_primary()), Verdict::Holds);
+    assert_eq!(gone(without_primary()), Verdict::Passes);
     let receiver = Scene::new().0[2]["wal_receiver"].clone();
     assert!(
         gone(without_primary().with(2, "/wal_receiver", receiver)).is(ObjectionKind::Transient)

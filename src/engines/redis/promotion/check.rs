@@ -264,7 +264,7 @@ fn judge_loaded(pod: &str, server: &Server, planned_keys: &str) -> Verdict {
     };
     match server.keys {
         Known::Value(0) if had_keys => Verdict::broken(format!("{pod} has started without data")),
-        Known::Value(_) => Verdict::Holds,
+        Known::Value(_) => Verdict::Passes,
         Known::Unknown(_) => Verdict::not_yet(format!("{pod} loads its data")),
     }
 }
@@ -284,12 +284,12 @@ fn judge_sentinels(
             None if named.is_some() => {
                 Verdict::not_yet(format!("no sentinel is connected to {}", probed.name()))
             }
-            None => Verdict::Holds,
-            Some(Err(_)) if matches!(only, Some(Only::Responding)) => Verdict::Holds,
+            None => Verdict::Passes,
+            Some(Err(_)) if matches!(only, Some(Only::Responding)) => Verdict::Passes,
             Some(Err(why)) => not_yet(format!("does not respond ({why})")),
             Some(Ok(all)) if all.is_empty() => not_yet("monitors no master".to_owned()),
             Some(Ok(all)) => match all.iter().try_for_each(&judge) {
-                Ok(()) => Verdict::Holds,
+                Ok(()) => Verdict::Passes,
                 Err(why) => not_yet(why),
             },
         }
@@ -297,7 +297,7 @@ fn judge_sentinels(
     let selected = probed_pods
         .iter()
         .filter(|probed| named.is_none_or(|named| probed.name() == named));
-    selected.map(judge_pod).fold(Verdict::Holds, Verdict::and)
+    selected.map(judge_pod).fold(Verdict::Passes, Verdict::and)
 }
 
 fn is_preferred(
@@ -325,7 +325,7 @@ fn judge_priority(probed: &ProbedPod<'_>, priority: &str) -> Verdict {
             "replica-priority of {} is {own} again: the sentinels may promote another replica",
             probed.name()
         )),
-        Some(_) | None => Verdict::Holds,
+        Some(_) | None => Verdict::Passes,
     }
 }
 
@@ -349,7 +349,7 @@ fn judge_master(probed: &ProbedPod<'_>, probed_pods: &ProbedPods<'_>) -> Verdict
     if is_cluster(probed_pods) {
         let serves = probed.node().is_some_and(|node| node.slots > 0);
         return if serves {
-            Verdict::Holds
+            Verdict::Passes
         } else {
             Verdict::not_yet(format!("{pod} serves no slots yet"))
         };
@@ -359,7 +359,7 @@ fn judge_master(probed: &ProbedPod<'_>, probed_pods: &ProbedPods<'_>) -> Verdict
         .find(|other| other.is_master() && other.name() != pod)
     {
         Some(other) => Verdict::broken(format!("{pod} and {} are both masters", other.name())),
-        None => Verdict::Holds,
+        None => Verdict::Passes,
     }
 }
 
@@ -373,7 +373,7 @@ fn judge_promoted(probed: &ProbedPod<'_>, from: &str, probed_pods: &ProbedPods<'
             "the sentinels have promoted {}, not {pod}",
             other.name()
         )),
-        None if probed.is_master() => Verdict::Holds,
+        None if probed.is_master() => Verdict::Passes,
         None => Verdict::not_yet(format!("{pod} is a replica")),
     }
 }
@@ -382,16 +382,16 @@ fn judge_promoted(probed: &ProbedPod<'_>, from: &str, probed_pods: &ProbedPods<'
 /// its good replicas.
 fn judge_fenced(probed: &ProbedPod<'_>) -> Verdict {
     if !probed.is_master() {
-        return Verdict::Holds;
+        return Verdict::Passes;
     }
     let Some(master) = probed.server() else {
-        return Verdict::Holds;
+        return Verdict::Passes;
     };
     if master.is_paused {
-        return Verdict::Holds;
+        return Verdict::Passes;
     }
     match &master.min_replicas {
-        Known::Value(FENCE_REPLICAS) if master.good_replicas.is_some() => Verdict::Holds,
+        Known::Value(FENCE_REPLICAS) if master.good_replicas.is_some() => Verdict::Passes,
         Known::Value(_) => Verdict::broken(format!(
             "{} accepts writes again: it may have restarted",
             probed.name()
@@ -428,15 +428,15 @@ fn judge_all_caught_up(
         None => Verdict::unknown(format!("{} does not respond", other.name())),
         Some(_) if other.is_master() => Verdict::broken(format!("{} is a master", other.name())),
         Some((master, replica)) if replica.comparable_offset(master) >= Some(master.offset) => {
-            Verdict::Holds
+            Verdict::Passes
         }
-        Some((master, replica)) if has_acknowledged(master, replica) => Verdict::Holds,
+        Some((master, replica)) if has_acknowledged(master, replica) => Verdict::Passes,
         Some(_) => Verdict::not_yet(format!("{} has not caught up", other.name())),
     };
     probed_pods
         .except(probed.name())
         .map(compare)
-        .fold(Verdict::Holds, Verdict::and)
+        .fold(Verdict::Passes, Verdict::and)
 }
 
 fn judge_replicates_from(
@@ -461,7 +461,7 @@ fn judge_replicates_from(
                 upstream.host
             ))
         }
-        (Some(upstream), Some(_)) if upstream.is_up && !upstream.is_syncing => Verdict::Holds,
+        (Some(upstream), Some(_)) if upstream.is_up && !upstream.is_syncing => Verdict::Passes,
         (Some(_), Some(_)) => {
             Verdict::not_yet(format!("{pod} does not replicate from {master} yet"))
         }
@@ -492,7 +492,7 @@ fn judge_has_data(
     let is_same_process = server.run_id.as_deref() == Some(process);
     let has_loaded_aof = server.has_aof && server.keys.value().is_some_and(|keys| *keys > 0);
     if is_same_process || has_history || has_loaded_aof {
-        return Verdict::Holds;
+        return Verdict::Passes;
     }
     Verdict::broken(format!(
         "{pod} has restarted, and may have lost data that other members still have"
@@ -511,7 +511,7 @@ fn judge_highest_offset(
             if !other.is_master()
                 && (is_discarded(other) || super::repair::contains(candidate, server)) =>
         {
-            Verdict::Holds
+            Verdict::Passes
         }
         (Some(_), Some(_)) => Verdict::broken(format!(
             "{} is a master or ahead of {}",
@@ -523,7 +523,7 @@ fn judge_highest_offset(
     probed_pods
         .iter()
         .map(compare)
-        .fold(Verdict::Holds, Verdict::and)
+        .fold(Verdict::Passes, Verdict::and)
 }
 
 fn judge_most_advanced(
@@ -554,7 +554,7 @@ fn judge_most_advanced(
                 Some(true) => {
                     Verdict::broken(format!("{name} is ahead of {pod}: promote {name} instead"))
                 }
-                Some(false) => Verdict::Holds,
+                Some(false) => Verdict::Passes,
             },
         }
     };
@@ -567,7 +567,7 @@ fn judge_most_advanced(
         .except(from)
         .filter(in_same_shard)
         .map(judge_pod)
-        .fold(Verdict::Holds, Verdict::and)
+        .fold(Verdict::Passes, Verdict::and)
 }
 
 #[cfg(test)]

@@ -421,14 +421,14 @@ fn checks_of_a_switchover_are_judged_from_the_servers_answers() {
             ENGINE.judge(&check, probes)
         })
     };
-    assert_eq!(judge("healthy", "is-master", "redis-0"), Verdict::Holds);
+    assert_eq!(judge("healthy", "is-master", "redis-0"), Verdict::Passes);
     assert_eq!(
         judge("healthy", "is-master", "redis-1"),
         Verdict::not_yet("redis-1 is a replica")
     );
     assert_eq!(
         judge("healthy", "replicates-from", "redis-2"),
-        Verdict::Holds
+        Verdict::Passes
     );
     assert_eq!(
         judge("healthy", "replicates-from", "redis-0"),
@@ -728,7 +728,7 @@ fn a_failover_waits_until_no_replica_is_connected_and_none_is_ahead() {
         );
         with_answers("redis", outputs, |answers| ENGINE.judge(&check, answers))
     };
-    assert_eq!(judge(&without_primary("", "", "")), Verdict::Holds);
+    assert_eq!(judge(&without_primary("", "", "")), Verdict::Passes);
     let receiving = judge(&without_primary(
         "redis-2",
         "master_link_status:down",
@@ -874,7 +874,7 @@ fn one_sentinel_can_run_a_failover_without_the_others() {
             "node-0.node\nport",
             "node-1.node\nport"
         )),
-        Verdict::Holds,
+        Verdict::Passes,
         "other sentinels do not count"
     );
 }
@@ -967,7 +967,7 @@ fn a_cluster_replica_replaces_a_failed_master_with_a_majority() {
     });
     assert_eq!(
         judged,
-        Verdict::Holds,
+        Verdict::Passes,
         "replicas of other masters have links"
     );
 }

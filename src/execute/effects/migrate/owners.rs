@@ -72,7 +72,7 @@ impl Migration<'_> {
     /// `subPath`, the rest of the volume is not visible there.
     pub(in crate::execute) async fn check_owners(&self) -> Result<Verdict, ClusterError> {
         if self.relocation.empty {
-            return Ok(Verdict::Holds);
+            return Ok(Verdict::Passes);
         }
         let set = statefulset::read(self.cluster, self.workload).await?;
         let member = self.member_pod().await?;
@@ -83,10 +83,10 @@ impl Migration<'_> {
         let container = pod_template::container(spec, self.relocation.container.as_str())
             .map_err(ClusterError::Malformed)?;
         if !runs_as_member(spec, container) {
-            return Ok(Verdict::Holds);
+            return Ok(Verdict::Passes);
         }
 
-        let mut verdict = Verdict::Holds;
+        let mut verdict = Verdict::Passes;
         let mut found = String::new();
         for relocated in &self.relocation.claims {
             match self.search_volume(container, &relocated.template).await {
@@ -172,7 +172,7 @@ impl Migration<'_> {
         }
 
         if reasons.is_empty() {
-            return Verdict::Holds;
+            return Verdict::Passes;
         }
         Verdict::Fails(
             Rule::Unsupported

@@ -418,15 +418,15 @@ impl Recreator<'_> {
             patch["spec"][POLICY] = json!({"whenDeleted": "Delete"});
         }
 
-        let is_held = found.is_on_delete() && !is_on_delete(old) && !self.is_old(&found);
-        // While a pod has another revision, the rollout hold stays, and `rollout` ends it.
-        let stays_held = is_held
+        let is_frozen = found.is_on_delete() && !is_on_delete(old) && !self.is_old(&found);
+        // While a pod has another revision, the rollout freeze stays, and `rollout` ends it.
+        let stays_frozen = is_frozen
             && found.update_revision() != self.planned.revision.name
             && (updated_pods(&found) < found.pods() || !self.pod_names().await?.is_empty());
-        if is_held && !stays_held {
+        if is_frozen && !stays_frozen {
             patch["spec"]["updateStrategy"] = old["spec"]["updateStrategy"].clone();
         }
-        if !stays_held && !is_on_delete(old) {
+        if !stays_frozen && !is_on_delete(old) {
             patch["metadata"]["annotations"][STRATEGY_ANNOTATION] = Value::Null;
         }
         let found = self.sets().patch_unchanged(&found, patch).await?;
@@ -436,7 +436,7 @@ impl Recreator<'_> {
         // <https://kubernetes.io/docs/reference/using-api/server-side-apply/#conflicts>
         let metadata = json!({
             "annotations": {RECREATED_BY: null},
-            "managedFields": managers(old, found.json(), stays_held),
+            "managedFields": managers(old, found.json(), stays_frozen),
         });
         self.sets()
             .patch_unchanged(&found, json!({"metadata": metadata}))
@@ -457,12 +457,12 @@ fn is_on_delete(manifest: &Value) -> bool {
 }
 
 /// The field managers of the old StatefulSet, and the others that have written the new one.
-fn managers(old: &Value, new: &Value, stays_held: bool) -> Vec<Value> {
+fn managers(old: &Value, new: &Value, stays_frozen: bool) -> Vec<Value> {
     let key = |entry: &Value| pick(entry, &["manager", "operation", "subresource"]);
     let mut entries: Vec<Value> = elements(&old["metadata"]["managedFields"])
         .cloned()
         .collect();
-    if stays_held {
+    if stays_frozen {
         for entry in &mut entries {
             remove(entry, "/fieldsV1/f:spec", "f:updateStrategy");
         }

@@ -91,7 +91,7 @@ impl Recreator<'_> {
             has_changed |= self.set_labels(pod, &labels).await?;
         }
 
-        // With an older view of the pods, the controller would restart them after the hold.
+        // With an older view of the pods, the controller would restart them after the freeze.
         let is_adopted = |pod: &Stored<Pod>| pod.is_owned_by(&set.uid().into());
         let is_counted = usize::try_from(set.pods()).is_ok_and(|pods| pods >= members.len())
             && (!is_updated || updated_pods(&set) == set.pods());

@@ -194,7 +194,7 @@ fn work(
     // Checked from the start, so that a long copy is not wasted on a run that a later step would
     // stop.
     let replicas = Check::Set(SetHas::Replicas(situation.workload.replicas));
-    let rules = Phase::default().holding([replicas.clone()]);
+    let rules = Phase::default().relying_on([replicas.clone()]);
 
     let copy = rules.with([
         stage_step(
@@ -233,12 +233,12 @@ fn work(
         request,
         undo_note,
     );
-    let mut eviction = eviction_phase(situation, member, evict).holding([replicas.clone()]);
+    let mut eviction = eviction_phase(situation, member, evict).relying_on([replicas.clone()]);
     eviction.pause = pause;
     let stopped = Phase {
         pause,
-        holds: eviction.undo.requires.clone(),
-        holds_after_resume: eviction.holds_after_resume.clone(),
+        invariants: eviction.undo.requires.clone(),
+        invariants_after_resume: eviction.invariants_after_resume.clone(),
         ..downtime_phase([])
     };
     guard_sources(&mut eviction.undo, relocation);
@@ -291,7 +291,7 @@ fn work(
         before_stop: vec![hold],
         may_stop: may_stop(situation, member, target, false),
         stop: vec![eviction],
-        while_down: vec![stopped.with(final_pass).holding([replicas]), swap],
+        while_down: vec![stopped.with(final_pass).relying_on([replicas]), swap],
         start: Some(start(situation, member, relocation, starting)),
         afterwards: vec![Phase::of([finalize])],
     }

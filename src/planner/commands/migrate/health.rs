@@ -28,7 +28,7 @@ pub(super) fn after_undo(
     if checks.is_empty() && member.row.state == PodState::Ready {
         if situation.engine.can_switch_over() {
             checks.push(Check::Set(SetHas::ReadyPods(situation.workload.replicas)));
-            if has_rejoined(situation, pod) == Verdict::Holds {
+            if has_rejoined(situation, pod) == Verdict::Passes {
                 checks.push(Check::Member(pod.clone(), MemberIs::Rejoined));
             }
         } else {

@@ -236,10 +236,10 @@ pub fn choose_volume(mut plan: Plan, volume: Option<VolumeChoice>) -> Plan {
             .skip_while(|phase| **phase != swap)
             .skip(1)
         {
-            later.holds.extend(swap.holds.clone());
+            later.invariants.extend(swap.invariants.clone());
             later
-                .holds_after_resume
-                .extend(swap.holds_after_resume.clone());
+                .invariants_after_resume
+                .extend(swap.invariants_after_resume.clone());
         }
     }
     plan
@@ -256,7 +256,7 @@ fn eviction_phase(situation: &Situation<'_>, member: &MemberVolumes<'_>, evict: 
         undo.restores = Some(pod.clone());
     }
     Phase {
-        holds_after_resume: roles_known(situation, member),
+        invariants_after_resume: roles_known(situation, member),
         undo,
         ..downtime_phase([evict])
     }

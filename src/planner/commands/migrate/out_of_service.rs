@@ -130,7 +130,7 @@ fn add_taint_phase(
         timeout: REQUEST_TIMEOUT,
     };
     Phase {
-        holds_after_resume: super::roles_known(situation, member),
+        invariants_after_resume: super::roles_known(situation, member),
         ..Phase::of([step])
     }
 }

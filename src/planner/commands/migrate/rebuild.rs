@@ -176,7 +176,7 @@ fn unreplicated_data(situation: &Situation<'_>, name: &PodName) -> Option<String
 /// Whether a member is known to have only data of the others. One that is down or disconnected
 /// cannot be compared, and a delayed one has data that the others have deleted.
 pub(super) fn is_redundant(situation: &Situation<'_>, name: &PodName) -> bool {
-    rejoined::has_rejoined(situation, name) == Verdict::Holds
+    rejoined::has_rejoined(situation, name) == Verdict::Passes
         && !situation.topology.is_delayed(name)
         && unreplicated_data(situation, name).is_none()
 }
@@ -305,7 +305,7 @@ fn replace_running(
     let hold = rules.with(hold_steps(relocation, ready));
     let keeping_down = |phase: Phase| Phase {
         pause: Some(Pause::Member),
-        ..phase.holding(rules.holds.clone())
+        ..phase.relying_on(rules.invariants.clone())
     };
 
     let undo_note = "the StatefulSet recreates the pod once the node is schedulable";
@@ -361,7 +361,7 @@ fn replace_running(
 }
 
 fn while_not_scaled(situation: &Situation<'_>) -> Phase {
-    Phase::default().holding([Check::Set(SetHas::Replicas(situation.workload.replicas))])
+    Phase::default().relying_on([Check::Set(SetHas::Replicas(situation.workload.replicas))])
 }
 
 fn start(relocation: &Relocation, rules: Phase) -> Start {

@@ -142,9 +142,9 @@ pub(in crate::planner) fn are_new_volumes_unused(
     })
     .newest_data()
     {
-        _ if plan.volume == Some(VolumeChoice::Old) => Verdict::Holds,
-        NewestData::Old => Verdict::Holds,
-        NewestData::Replaced(_) if plan.volume == Some(VolumeChoice::Current) => Verdict::Holds,
+        _ if plan.volume == Some(VolumeChoice::Old) => Verdict::Passes,
+        NewestData::Old => Verdict::Passes,
+        NewestData::Replaced(_) if plan.volume == Some(VolumeChoice::Current) => Verdict::Passes,
         NewestData::New => Verdict::broken(format!(
             "{member} may have written data on {} that its old volumes lack; `resume` keeps that \
              data, {undo_to_old}",

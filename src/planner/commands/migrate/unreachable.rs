@@ -155,7 +155,7 @@ pub(in crate::planner) fn is_unreachable(
     }
 
     match last_heartbeat(situation, node) {
-        Some(now) if now == since => Verdict::Holds,
+        Some(now) if now == since => Verdict::Passes,
         Some(_) => Verdict::broken(format!("node/{name} has sent a heartbeat: it is not off")),
         None => Verdict::unknown(format!(
             "the last heartbeat of {name} is unknown (it has no lease)"

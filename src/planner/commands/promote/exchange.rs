@@ -127,10 +127,10 @@ impl<'a> Exchange<'a> {
 
         // Prepare the data of both members for its next role, while the primary accepts writes.
         // Until the promotion, a run that stops is undone.
-        let mut unpromoted = phases::rolling_back().holding([only_primaries([from])]);
+        let mut unpromoted = phases::rolling_back().relying_on([only_primaries([from])]);
         let paused = unpromoted.clone().pausing_writes();
         unpromoted
-            .holds_after_resume
+            .invariants_after_resume
             .push(Check::Safe(SafeTo::ContinuePromotion(to.clone())));
         let mut prepare = unpromoted.with(promotion.before.clone());
         prepare.undo.defers = Some(to.clone());
@@ -199,7 +199,7 @@ impl<'a> Exchange<'a> {
                 .push(Check::Member(from.clone(), is_down.clone()));
         }
         let promote = Phase {
-            holds: vec![only_primaries([from, to])],
+            invariants: vec![only_primaries([from, to])],
             undo: promotion_undo(from, &details.takeover),
             ..paused.with(steps)
         };
@@ -344,7 +344,7 @@ pub(super) fn take_over(
     stop_candidate.timeout = stop_candidate.timeout.max(START_TIMEOUT);
 
     let mut phase = Phase::of([stop_candidate, volumes.rebind(primary, false)])
-        .holding([only_primaries([primary, candidate])])
+        .relying_on([only_primaries([primary, candidate])])
         .pausing_writes();
     phase.undo.way_back = way_back(situation, downtime, volumes, primary_pod, candidate_pod);
     phase
@@ -356,7 +356,7 @@ pub(super) fn start<Details>(parts: &PlanParts<Details>, takeover: &Takeover) ->
         from, to, clients, ..
     } = parts;
     let rules = Phase::default()
-        .holding([only_primaries([from, to])])
+        .relying_on([only_primaries([from, to])])
         .pausing_writes();
     let is_ready = vec![Check::Member(from.clone(), MemberIs::Ready)];
     Start {

@@ -93,7 +93,7 @@ fn identify_primary<'p>(
     let is_named = |member: &PodName| {
         // `kubectl apply` may have pointed the Service to the primary of an earlier failover again.
         let was_replaced = named.is_some() && situation.is_fenced(member);
-        let is_selected = no_writes_routed(situation, member) != Verdict::Holds && !was_replaced;
+        let is_selected = no_writes_routed(situation, member) != Verdict::Passes && !was_replaced;
         let mut labels = situation
             .pod(member)
             .into_iter()

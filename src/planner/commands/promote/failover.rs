@@ -218,7 +218,7 @@ impl Failover {
 pub(super) fn unfenced_rules(to: &PodName) -> Phase {
     Phase {
         on_interruption: OnInterruption::Expire,
-        ..Phase::default().holding([only_primaries([to])])
+        ..Phase::default().relying_on([only_primaries([to])])
     }
 }
 

@@ -393,7 +393,7 @@ mod tests {
             goal,
             Vec::new(),
         );
-        assert_eq!(judge(&checks, &plan, &cluster.snapshot), Verdict::Holds);
+        assert_eq!(judge(&checks, &plan, &cluster.snapshot), Verdict::Passes);
         cluster.snapshot.pods.retain(|pod| pod.meta.name != "db-2");
         assert_eq!(
             judge(&checks, &plan, &cluster.snapshot),

@@ -1,6 +1,6 @@
 //! The flags that only some methods can honour. The other methods refuse them.
 
-use super::method::HeldRole;
+use super::method::CurrentRole;
 use super::{Method, Promote, checks};
 use crate::engine::SwitchoverPath;
 use crate::model::{Objection, PodName, Rule};
@@ -54,7 +54,7 @@ pub(super) fn check(
 pub(super) fn check_nothing_to_do(
     situation: &Situation<'_>,
     to: &PodName,
-    role: HeldRole,
+    role: CurrentRole,
     request: &Promote,
 ) -> Vec<Objection> {
     let Promote {
@@ -80,10 +80,10 @@ pub(super) fn check_nothing_to_do(
     let mut found = Vec::new();
     if expected.is_some() {
         found.extend(match role {
-            HeldRole::Primary | HeldRole::Leader => {
+            CurrentRole::Primary | CurrentRole::Leader => {
                 checks::check_expected(situation, None, request)
             }
-            HeldRole::PrimaryOfShards => Some(no_primary_to_compare(SHARDS_ELECT)),
+            CurrentRole::PrimaryOfShards => Some(no_primary_to_compare(SHARDS_ELECT)),
         });
     }
     if *verify_write {

@@ -315,7 +315,7 @@ pub(in crate::planner) fn is_loss_at_most(
         Some(Ok(_)) | None => return Verdict::broken("the plan is not a failover"),
     };
     match lost {
-        Known::Value(lost) if lost <= announced => Verdict::Holds,
+        Known::Value(lost) if lost <= announced => Verdict::Passes,
         Known::Value(lost) => Verdict::broken(format!(
             "the data loss has grown from {announced} to {lost} transactions"
         )),

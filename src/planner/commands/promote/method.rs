@@ -101,7 +101,7 @@ pub fn choose_method<'a>(
             .and_then(|server| situation.with_answers(|answers| plan_step(answers, &server)))
             .map_err(|objection| refusal(situation, requested, request, vec![objection]))?;
         let Some(step) = step else {
-            return nothing_to_do(situation, to, HeldRole::PrimaryOfShards, request);
+            return nothing_to_do(situation, to, CurrentRole::PrimaryOfShards, request);
         };
         return Ok(Choice::Method(Method::LeadShards {
             to: to.clone(),
@@ -123,10 +123,10 @@ pub fn choose_method<'a>(
 
     match requested {
         Some(to) if situation.is_sole_primary(to) => {
-            nothing_to_do(situation, to, HeldRole::Primary, request)
+            nothing_to_do(situation, to, CurrentRole::Primary, request)
         }
         Some(to) if situation.is_leader(to) => {
-            nothing_to_do(situation, to, HeldRole::Leader, request)
+            nothing_to_do(situation, to, CurrentRole::Leader, request)
         }
         Some(_) | None => Ok(Choice::DependsOnCandidate),
     }
@@ -134,13 +134,13 @@ pub fn choose_method<'a>(
 
 /// The role of a requested member that needs no promotion.
 #[derive(Clone, Copy)]
-pub(super) enum HeldRole {
+pub(super) enum CurrentRole {
     Primary,
     Leader,
     PrimaryOfShards,
 }
 
-impl HeldRole {
+impl CurrentRole {
     pub(super) fn name(self) -> &'static str {
         match self {
             Self::Primary => "primary",
@@ -153,7 +153,7 @@ impl HeldRole {
 fn nothing_to_do<'a>(
     situation: &Situation<'_>,
     to: &PodName,
-    role: HeldRole,
+    role: CurrentRole,
     request: &Promote,
 ) -> Result<Choice<'a>, Refusal> {
     let objections = flags::check_nothing_to_do(situation, to, role, request);

@@ -21,8 +21,8 @@ pub(super) fn rolling_back() -> Phase {
 
 /// The conditions on which the steps after a promotion rely.
 pub(super) struct Promoted {
-    holds: Vec<Check>,
-    /// The engine's own proof of the promotion. The checks in `holds` always pass under a failover
+    invariants: Vec<Check>,
+    /// The engine's own proof of the promotion. The `invariants` always pass under a failover
     /// manager, which may have replaced the candidate again.
     pub(super) is_promoted: Option<Check>,
 }
@@ -37,7 +37,7 @@ impl Promoted {
     ) -> Self {
         let pods = demoted.into_iter().chain([to]).cloned().collect();
         Self {
-            holds: vec![
+            invariants: vec![
                 Check::Roles(RolesHave::Primary(to.clone())),
                 Check::Roles(RolesHave::NoPrimaryExcept {
                     pods,
@@ -53,19 +53,19 @@ impl Promoted {
 
     /// After a promotion that the engine can revert, its results must still hold.
     pub(super) fn reversibly(from: &PodName, to: &PodName, promote: &[Step]) -> Self {
-        let mut holds: Vec<Check> = promote
+        let mut invariants: Vec<Check> = promote
             .iter()
             .flat_map(|step| step.ensures.clone())
             .collect();
-        holds.push(only_primaries([from, to]));
+        invariants.push(only_primaries([from, to]));
         Self {
-            holds,
+            invariants,
             is_promoted: None,
         }
     }
 
     pub(super) fn phase(&self, steps: impl IntoIterator<Item = Step>) -> Phase {
-        Phase::of(steps).holding(self.holds.clone())
+        Phase::of(steps).relying_on(self.invariants.clone())
     }
 
     /// A phase whose failure ends the run, so that it blocks no repair and no further failover.
@@ -78,7 +78,7 @@ impl Promoted {
 
     /// A phase that sends clients to the new primary.
     pub(super) fn redirecting(&self, steps: Vec<Step>) -> Phase {
-        self.phase(steps).holding(self.is_promoted.clone())
+        self.phase(steps).relying_on(self.is_promoted.clone())
     }
 }
 

@@ -328,7 +328,7 @@ fn promotion_phase(situation: &Situation<'_>, to: &PodName, mut steps: Vec<Step>
     };
     Phase {
         undo,
-        ..Phase::of(steps).holding([Check::Roles(RolesHave::NoPrimaryExcept {
+        ..Phase::of(steps).relying_on([Check::Roles(RolesHave::NoPrimaryExcept {
             pods: vec![to.clone()],
             unless_managed: true,
         })])

@@ -76,13 +76,13 @@ impl Switchover {
         if is_final {
             let roles_known = RolesHave::NoUnknownExcept(vec![from.clone(), to.clone()]);
             unpromoted
-                .holds_after_resume
+                .invariants_after_resume
                 .push(Check::Roles(roles_known));
         }
         unpromoted
-            .holds_after_resume
+            .invariants_after_resume
             .push(Check::Safe(SafeTo::ContinuePromotion(to.clone())));
-        let prepare = unpromoted.clone().holding([only_primaries([from])]);
+        let prepare = unpromoted.clone().relying_on([only_primaries([from])]);
         draft.push(settings.saving(&prepare));
         phases::rely_on_source(&mut draft, to, promotion.keeps_data.as_ref());
         draft.require(phases::is_still_safe(to));
@@ -98,7 +98,7 @@ impl Switchover {
 
         // Fence the old primary. Writes pause from here on.
         let mut paused = unpromoted
-            .holding([only_primaries([from, to])])
+            .relying_on([only_primaries([from, to])])
             .pausing_writes();
         let fence = paused.with(promotion.fence.clone());
 
@@ -135,7 +135,7 @@ impl Switchover {
             if is_strict && !phase.steps.is_empty() {
                 let first = phase.steps.remove(0);
                 draft.push(Phase {
-                    holds: prepare.holds.clone(),
+                    invariants: prepare.invariants.clone(),
                     ..phase.with([first])
                 });
                 is_strict = false;

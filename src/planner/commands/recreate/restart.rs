@@ -85,7 +85,7 @@ pub(super) fn after(
 fn restarts_in_upgrade(set: &Workload, request: &Recreate<'_>) -> bool {
     let recreated = request.old_spec.with_labels(&new_labels(set, request.new));
     request.new.update != UpdateStrategy::OnDelete
-        && !set.is_rollout_held()
+        && !set.is_rollout_frozen()
         && !recreated.template_differences(request.new_spec).is_empty()
 }
 

@@ -83,7 +83,7 @@ pub(in crate::planner) fn replace(
         }
         for other in &situation.database.rows {
             if other.role == Known::Value(Role::Replica)
-                && has_rejoined(situation, &other.pod) == Verdict::Holds
+                && has_rejoined(situation, &other.pod) == Verdict::Passes
             {
                 start
                     .has_rejoined
@@ -99,7 +99,7 @@ pub(in crate::planner) fn replace(
     Some(downtime.plan(draft, work))
 }
 
-/// The members without a pod for which [`is_behind_outdated_volumes`] holds.
+/// The members without a pod for which [`is_behind_outdated_volumes`] is true.
 pub(super) fn blocked_members(situation: &Situation<'_>) -> Vec<PodName> {
     let rows = situation.database.rows.iter();
     rows.filter(|row| row.wanted && row.state == PodState::Missing)

@@ -26,7 +26,7 @@ use crate::planner::parts::objections::check_not_deleting;
 use crate::planner::parts::stop::{Disruption, may_stop};
 use crate::planner::{Refusal, Situation};
 pub use cost::{Cost, cost_of_actions};
-pub(in crate::planner) use rollout::hold_step;
+pub(in crate::planner) use rollout::freeze_step;
 pub use rollout::upgrade_notes;
 pub(in crate::planner) use safety::{check_database, check_next, check_stop};
 
@@ -52,7 +52,7 @@ pub struct Schedule {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
     /// Set `OnDelete`, and with `--to-revision` the template.
-    Hold,
+    Freeze,
     /// Create the missing pod of a member that the controller does not get to.
     CreatePod(PodName),
     /// Replace the pod of a member.
@@ -97,7 +97,7 @@ impl Action {
 impl std::fmt::Display for Action {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Self::Hold => write!(f, "set the update strategy to OnDelete"),
+            Self::Freeze => write!(f, "set the update strategy to OnDelete"),
             Self::Restart {
                 pod,
                 as_primary: false,
@@ -299,10 +299,10 @@ pub fn outline(situation: &Situation<'_>, restart: &Restart) -> Result<Schedule,
 /// The actions that replace the pending pods.
 fn pod_actions(situation: &Situation<'_>, restart: &Restart) -> Result<Schedule, Vec<Objection>> {
     let pending = restart.pending(situation);
-    let is_held_first = !rollout::hold_steps(situation, restart).is_empty();
+    let is_frozen_first = !rollout::freeze_steps(situation, restart).is_empty();
     let mut actions = Vec::new();
-    if is_held_first {
-        actions.push(Action::Hold);
+    if is_frozen_first {
+        actions.push(Action::Freeze);
     }
 
     let blocked = member::blocked_members(situation);
@@ -313,7 +313,7 @@ fn pod_actions(situation: &Situation<'_>, restart: &Restart) -> Result<Schedule,
     let unhealthy = safety::check_members(situation, restart, None);
     let is_healthy = unhealthy.is_empty();
 
-    // The rollout hold is urgent, and a pod that does not run is the reason for the rollout.
+    // The rollout freeze is urgent, and a pod that does not run is the reason for the rollout.
     let is_repair = !blocked.is_empty()
         || pending
             .first()
@@ -325,7 +325,7 @@ fn pod_actions(situation: &Situation<'_>, restart: &Restart) -> Result<Schedule,
                 RestartKind::Database | RestartKind::Rollout
             ));
     let applies = |objection: &Objection| {
-        rollout::unheld(situation, restart).is_empty() || objection.is_lasting()
+        rollout::unfrozen(situation, restart).is_empty() || objection.is_lasting()
     };
     if needs_health {
         objections.extend(unhealthy.into_iter().filter(applies));
@@ -383,7 +383,7 @@ fn pod_actions(situation: &Situation<'_>, restart: &Restart) -> Result<Schedule,
             None => false,
         };
         let is_next =
-            actions.is_empty() || (actions == [Action::Hold] && row.state != PodState::Ready);
+            actions.is_empty() || (actions == [Action::Freeze] && row.state != PodState::Ready);
         let mut found = safety::check_member(situation, row, has_switchover);
         if !safety::awaits_role(row, &found) {
             found.extend(safety::check_start_script(
@@ -476,7 +476,7 @@ pub fn plan_action(
             id,
             now,
         ),
-        Action::Hold => rollout::plan(situation, restart, true, id, now),
+        Action::Freeze => rollout::plan(situation, restart, true, id, now),
         Action::Release => rollout::plan(situation, restart, false, id, now),
         Action::Expand => storage::plan_expansion(situation, restart, id, now)?,
         Action::Switchover { .. } | Action::Recreate => return None,
@@ -568,7 +568,7 @@ fn switchover(
     let own = situation.of_set(situation.set_of(row.pod.as_str()))?;
     let mut found = match candidates(&own, &restart.switchover(&row.pod)) {
         Ok(found) => found,
-        // The rollout hold ends the rollout of the controller.
+        // The rollout freeze ends the rollout of the controller.
         Err(refusal)
             if refusal
                 .objections

@@ -60,7 +60,7 @@ fn rows_of<'s>(situation: &'s Situation<'_>, set: &'s Workload) -> impl Iterator
 
 /// The StatefulSets whose controller would replace pods by itself: now, or with `--hold` after the
 /// next change.
-pub(super) fn unheld<'a>(situation: &Situation<'a>, restart: &Restart) -> Vec<&'a Workload> {
+pub(super) fn unfrozen<'a>(situation: &Situation<'a>, restart: &Restart) -> Vec<&'a Workload> {
     if !restart.rolling.kind.is_rollout() {
         return Vec::new();
     }
@@ -71,25 +71,25 @@ pub(super) fn unheld<'a>(situation: &Situation<'a>, restart: &Restart) -> Vec<&'
             || is_reverted(restart, set)
             || rows_of(situation, set).any(is_outdated)
     };
-    let needs_hold = |set: &&Workload| {
+    let needs_freeze = |set: &&Workload| {
         set.update != UpdateStrategy::OnDelete && !is_newly_linked(restart, set) && has_work(set)
     };
-    situation.statefulsets().filter(needs_hold).collect()
+    situation.statefulsets().filter(needs_freeze).collect()
 }
 
-pub(in crate::planner) fn hold_step(set: &Workload, held: bool) -> Step {
+pub(in crate::planner) fn freeze_step(set: &Workload, frozen: bool) -> Step {
     let set = WorkloadRef::of(set);
-    let effect = |held| Effect::HoldRollout {
+    let effect = |frozen| Effect::FreezeRollout {
         set: set.clone(),
-        held,
+        frozen,
     };
-    let check = |held| {
-        Check::Set(SetHas::Hold {
+    let check = |frozen| {
+        Check::Set(SetHas::Freeze {
             set: set.clone(),
-            held,
+            frozen,
         })
     };
-    let (undo, requires) = if held {
+    let (undo, requires) = if frozen {
         (
             Undo::by(
                 effect(false),
@@ -108,12 +108,12 @@ pub(in crate::planner) fn hold_step(set: &Workload, held: bool) -> Step {
     };
     Step {
         requires,
-        ..Step::observed(effect(held), check(held), undo, TIMEOUT)
+        ..Step::observed(effect(frozen), check(frozen), undo, TIMEOUT)
     }
 }
 
 /// The steps before the first pod is replaced.
-pub(super) fn hold_steps(situation: &Situation<'_>, restart: &Restart) -> Vec<Step> {
+pub(super) fn freeze_steps(situation: &Situation<'_>, restart: &Restart) -> Vec<Step> {
     let revert = |workload: &Workload| {
         let set = WorkloadRef::of(workload);
         let from = workload.status.update_revision.clone();
@@ -135,9 +135,9 @@ pub(super) fn hold_steps(situation: &Situation<'_>, restart: &Restart) -> Vec<St
         .statefulsets()
         .filter(|set| is_reverted(restart, set))
         .filter_map(revert);
-    unheld(situation, restart)
+    unfrozen(situation, restart)
         .into_iter()
-        .map(|set| hold_step(set, true))
+        .map(|set| freeze_step(set, true))
         .chain(reverts)
         .collect()
 }
@@ -147,32 +147,32 @@ pub(super) fn release_steps(situation: &Situation<'_>, restart: &Restart) -> Vec
     if restart.rolling.kind != RestartKind::Rollout {
         return Vec::new();
     }
-    let unheld = unheld(situation, restart);
-    let is_held = |set: &&Workload| {
-        set.meta.annotations.contains_key(STRATEGY_ANNOTATION) || unheld.contains(set)
+    let unfrozen = unfrozen(situation, restart);
+    let is_frozen = |set: &&Workload| {
+        set.meta.annotations.contains_key(STRATEGY_ANNOTATION) || unfrozen.contains(set)
     };
     situation
         .statefulsets()
-        .filter(is_held)
-        .map(|set| hold_step(set, false))
+        .filter(is_frozen)
+        .map(|set| freeze_step(set, false))
         .collect()
 }
 
-/// Plans the rollout hold or its end.
+/// Plans the rollout freeze or its end.
 pub(super) fn plan(
     situation: &Situation<'_>,
     restart: &Restart,
-    held: bool,
+    frozen: bool,
     id: RunId,
     now: Timestamp,
 ) -> Plan {
-    let steps = if held {
-        hold_steps(situation, restart)
+    let steps = if frozen {
+        freeze_steps(situation, restart)
     } else {
         release_steps(situation, restart)
     };
     let mut notes = Vec::new();
-    if held
+    if frozen
         && restart.rolling.revert.is_some()
         && let Some(owner) = &situation.database.head.owner
     {
@@ -182,14 +182,14 @@ pub(super) fn plan(
         ));
     }
 
-    let on_failure = if held {
+    let on_failure = if frozen {
         OnFailure::Stop
     } else {
         OnFailure::Close
     };
     Plan {
         notes,
-        ..situation.plan(id, now, Goal::Rollout { held }, Vec::new())
+        ..situation.plan(id, now, Goal::Rollout { frozen }, Vec::new())
     }
     .with_phases([plan::Phase {
         on_failure,
@@ -199,7 +199,7 @@ pub(super) fn plan(
 
 /// The reasons why pods would get another revision than planned, or be replaced by others.
 pub(super) fn objections(situation: &Situation<'_>, restart: &Restart) -> Vec<Objection> {
-    let unheld = unheld(situation, restart);
+    let unfrozen = unfrozen(situation, restart);
     let of_set = |(set, head): &(&Workload, Head)| {
         let refuse = |rule: Rule, kind, reason: &str, limit: &str| {
             Some(
@@ -256,7 +256,7 @@ pub(super) fn objections(situation: &Situation<'_>, restart: &Restart) -> Vec<Ob
             .as_ref()
             .filter(|owner| owner.is_gitops && owner.reverts);
         if let Some(owner) = owner
-            && (unheld.contains(set) || is_reverted(restart, set))
+            && (unfrozen.contains(set) || is_reverted(restart, set))
         {
             let rule = "if it reverts the StatefulSet, the controller replaces pods from the \
                         highest ordinal";
@@ -416,7 +416,7 @@ fn check_same_revision(
     set: &Workload,
 ) -> Option<Objection> {
     let differs = |row: &&Row| {
-        let is_kept = set.is_held_by_partition(row.ordinal);
+        let is_kept = set.is_below_partition(row.ordinal);
         let next = if is_kept {
             &set.status.current_revision
         } else {
@@ -452,8 +452,11 @@ fn check_same_revision(
 }
 
 /// Refuses to replace a pod beside the controller.
-pub(super) fn check_still_held(situation: &Situation<'_>, restart: &Restart) -> Option<Objection> {
-    let set = *unheld(situation, restart).first()?;
+pub(super) fn check_still_frozen(
+    situation: &Situation<'_>,
+    restart: &Restart,
+) -> Option<Objection> {
+    let set = *unfrozen(situation, restart).first()?;
     let reason = format!(
         "another user or controller reverted the update strategy of {}",
         set.display()

@@ -35,7 +35,7 @@ pub(super) fn is_repair(situation: &Situation<'_>, restart: &Restart, row: &Row)
 /// Whether a member is ready, and is not outside of its cluster.
 pub(super) fn works(situation: &Situation<'_>, row: &Row) -> bool {
     let is_outside = row.role == Known::Value(Role::Detached)
-        && has_rejoined(situation, &row.pod) != Verdict::Holds;
+        && has_rejoined(situation, &row.pod) != Verdict::Passes;
     row.state == PodState::Ready && !is_outside
 }
 
@@ -45,7 +45,7 @@ pub(in crate::planner) fn check_database(
     restart: &Restart,
 ) -> Vec<Objection> {
     let mut found = database_objections(situation, restart);
-    found.extend(rollout::check_still_held(situation, restart));
+    found.extend(rollout::check_still_frozen(situation, restart));
     found
 }
 

@@ -345,10 +345,10 @@ fn removal_phases(
     let with_member = [Check::Set(SetHas::Replicas(to + 1))];
     let without_member = [Check::Set(SetHas::Replicas(to))];
     [
-        Phase::of(before).holding(with_member.clone()),
-        for_good.with([scale]).holding(with_member),
-        Phase::of(after).holding(without_member.clone()),
-        for_good.with(deletions).holding(without_member),
+        Phase::of(before).relying_on(with_member.clone()),
+        for_good.with([scale]).relying_on(with_member),
+        Phase::of(after).relying_on(without_member.clone()),
+        for_good.with(deletions).relying_on(without_member),
     ]
 }
 

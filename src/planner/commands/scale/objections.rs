@@ -85,7 +85,7 @@ struct Members<'s, 'a> {
     replicas: u32,
 }
 
-/// Describes a PVC for which [`Situation::predates_members`] holds.
+/// Describes a PVC for which [`Situation::predates_members`] is true.
 pub(in crate::planner) fn older_claim(name: &ClaimName) -> String {
     format!("pvc/{name} is older than the PVCs of all members, which may have started empty")
 }

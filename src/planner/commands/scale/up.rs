@@ -285,7 +285,7 @@ fn add_phases(
         ..scale
     });
     plan.phases
-        .push(Phase::of(steps).holding([Check::Set(SetHas::Replicas(from))]));
+        .push(Phase::of(steps).relying_on([Check::Set(SetHas::Replicas(from))]));
 
     let after = addition.after.into_iter().map(|step| Step {
         timeout: JOIN_TIMEOUT,
@@ -308,7 +308,7 @@ fn add_phases(
         timeout: JOIN_TIMEOUT,
     };
     plan.phases
-        .push(Phase::of(after.chain([wait])).holding([Check::Set(SetHas::Replicas(to))]));
+        .push(Phase::of(after.chain([wait])).relying_on([Check::Set(SetHas::Replicas(to))]));
 }
 
 /// The reasons against any new member: the current ones must be a healthy cluster, as after a
@@ -362,7 +362,7 @@ fn check_cluster(situation: &Situation<'_>) -> Vec<Objection> {
         .filter(|row| row.role == Known::Value(Role::Detached));
 
     // An arbiter only votes.
-    let detached = detached.filter(|row| has_rejoined(situation, &row.pod) != Verdict::Holds);
+    let detached = detached.filter(|row| has_rejoined(situation, &row.pod) != Verdict::Passes);
     found.extend(detached.map(|row| {
         let reason = format!("{} takes no part in the cluster", row.pod);
         Rule::NotReady
@@ -477,7 +477,7 @@ fn check_orphaned(
         OldVolume::CatchesUp if bound < situation.workload.claim_templates.len() => {
             "some of its PVCs are missing or not bound, so it may start empty"
         }
-        OldVolume::CatchesUp if clients::no_writes_routed(situation, pod) != Verdict::Holds => {
+        OldVolume::CatchesUp if clients::no_writes_routed(situation, pod) != Verdict::Passes => {
             "a Service for writes may select it, so it may have been a primary"
         }
         OldVolume::CatchesUp => return None,
@@ -500,7 +500,7 @@ fn check_deletion(situation: &Situation<'_>, pod: &PodName) -> Option<Objection>
             && !situation.is_sharded() =>
         {
             match clients::no_writes_routed(situation, pod) {
-                Verdict::Holds => return None,
+                Verdict::Passes => return None,
                 Verdict::Fails(objection) if objection.is_unknown() => objection.reason,
                 Verdict::Fails(_) => {
                     format!("a Service for writes selects {pod}")

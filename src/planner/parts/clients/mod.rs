@@ -686,7 +686,7 @@ pub(crate) fn no_writes_routed(situation: &Situation<'_>, member: &PodName) -> V
         .routes
         .repointable()
         .find(|service| service.selector.get(POD_NAME_LABEL) == Some(&member.0));
-    selecting.map_or(Verdict::Holds, |service| {
+    selecting.map_or(Verdict::Passes, |service| {
         Verdict::broken(format!(
             "service/{} selects {member} again, which discards all its writes when it becomes a \
              replica; if it is running, save them first, then select the primary",

@@ -101,7 +101,7 @@ pub(super) fn judge(situation: &Situation<'_>, member: &PodName, is: &MemberIs) 
             .and_then(start_failure)
         {
             Some(why) => Verdict::broken(format!("{member} cannot start: {why}")),
-            None => Verdict::Holds,
+            None => Verdict::Passes,
         },
         MemberIs::Ready => match situation
             .database
@@ -117,7 +117,7 @@ pub(super) fn judge(situation: &Situation<'_>, member: &PodName, is: &MemberIs) 
                 .set_of(member.as_str())
                 .has_member(member.as_str()) =>
         {
-            Verdict::Holds
+            Verdict::Passes
         }
         MemberIs::InRange => Verdict::broken(format!(
             "{member} was removed by a scale-down: scale up again, or abandon the run"
@@ -150,7 +150,7 @@ fn is_evicted(situation: &Situation<'_>, name: &PodName, node: &NodeName) -> Ver
                 "{name} was scheduled on {node}: it may have written data there"
             )),
 
-            Some(_) => Verdict::Holds,
+            Some(_) => Verdict::Passes,
         },
     )
 }
@@ -170,7 +170,7 @@ fn is_held(situation: &Situation<'_>, member: &PodName, must_have_stopped: bool)
             deletion_progress(situation, pod)
         ));
     }
-    Verdict::Holds
+    Verdict::Passes
 }
 
 fn is_pod_fenced(situation: &Situation<'_>, member: &PodName) -> Verdict {
@@ -178,7 +178,7 @@ fn is_pod_fenced(situation: &Situation<'_>, member: &PodName) -> Verdict {
         return Verdict::unknown(gap.to_string());
     }
     if situation.pod(member).is_some_and(Pod::blocks_successor) {
-        return Verdict::Holds;
+        return Verdict::Passes;
     }
     Verdict::broken(format!(
         "pod/{member} is no longer fenced: it may start as a primary"
@@ -200,9 +200,12 @@ fn is_fenced(situation: &Situation<'_>, member: &PodName, volumes: &[BoundVolume
             "another user has bound pv/{} again: {member} may start as a primary",
             volume.name
         )),
-        (_, Known::Value(_)) => Verdict::Holds,
+        (_, Known::Value(_)) => Verdict::Passes,
     };
-    volumes.iter().map(judge).fold(Verdict::Holds, Verdict::and)
+    volumes
+        .iter()
+        .map(judge)
+        .fold(Verdict::Passes, Verdict::and)
 }
 
 fn is_not_scheduled(
@@ -219,7 +222,7 @@ fn is_not_scheduled(
             // The successor of a terminating pod may get a node before it is held.
             Some(_) if !is_old_pod(pod) && pod.blocks_successor() && !pod.has_run() => {
                 if pod.is_held_down() {
-                    Verdict::Holds
+                    Verdict::Passes
                 } else {
                     Verdict::not_yet(format!("pod/{member} is terminating"))
                 }
@@ -227,7 +230,7 @@ fn is_not_scheduled(
             Some(node) if !is_old_pod(pod) => Verdict::broken(format!(
                 "{member} was scheduled on {node}: it may have written data there"
             )),
-            Some(_) | None => Verdict::Holds,
+            Some(_) | None => Verdict::Passes,
         },
     )
 }
@@ -268,7 +271,7 @@ fn is_scheduled_on(
         Some((Some(node), Some(to))) if node != to => {
             Verdict::broken(format!("{name} is not on {to} but on another node"))
         }
-        Some((Some(_), _)) => Verdict::Holds,
+        Some((Some(_), _)) => Verdict::Passes,
         Some((None, _)) => Verdict::not_yet(format!("{name} is not scheduled yet")),
         None => Verdict::not_yet(format!("{name} is not created yet")),
     }
@@ -287,7 +290,7 @@ fn runs_on(
         .and_then(|pod| pod.node.as_ref());
     let is_ready = match starting {
         Some(node) => Verdict::not_yet(format!("{name} is starting on {node}")),
-        None => Verdict::Holds,
+        None => Verdict::Passes,
     };
     is_scheduled_on(situation, name, to, before).and(is_ready)
 }
@@ -297,7 +300,7 @@ fn has_started(situation: &Situation<'_>, pod: &PodName) -> Verdict {
     if let Some(server) = situation.topology.member(pod)
         && matches!(server.role, Known::Value(Role::Primary | Role::Replica))
     {
-        return Verdict::Holds;
+        return Verdict::Passes;
     }
     judge(situation, pod, &MemberIs::Ready)
 }
@@ -306,7 +309,7 @@ fn has_started(situation: &Situation<'_>, pod: &PodName) -> Verdict {
 fn responds(situation: &Situation<'_>, pod: &PodName) -> Verdict {
     let server = situation.topology.member(pod);
     if server.is_some_and(|server| server.rejects_login) {
-        return Verdict::Holds;
+        return Verdict::Passes;
     }
 
     let ready = judge(situation, pod, &MemberIs::Ready);
@@ -333,5 +336,5 @@ fn has_no_clients(situation: &Situation<'_>, pod: &PodName) -> Verdict {
     }) {
         return Verdict::not_yet(format!("{pod} has clients"));
     }
-    Verdict::Holds
+    Verdict::Passes
 }

@@ -116,9 +116,9 @@ fn judge_check(check: &Check, plan: &Plan, situation: &Situation<'_>) -> Verdict
             }),
         },
         Check::Unless { exception, .. }
-            if judge_check(exception, plan, situation) == Verdict::Holds =>
+            if judge_check(exception, plan, situation) == Verdict::Passes =>
         {
-            Verdict::Holds
+            Verdict::Passes
         }
         Check::Unless { check, .. } => judge_check(check, plan, situation),
         Check::StillEmpty(check) => is_still_empty(judge_check(check, plan, situation)),
@@ -187,7 +187,7 @@ pub fn judge(checks: &[Check], plan: &Plan, snapshot: &Snapshot) -> Verdict {
     checks
         .iter()
         .map(|check| judge_check(check, plan, &situation))
-        .fold(Verdict::Holds, Verdict::and)
+        .fold(Verdict::Passes, Verdict::and)
 }
 
 /// Fails immediately if data arrived after the drain: waiting would not remove it.
@@ -211,6 +211,6 @@ fn is_still_empty(is_empty: Verdict) -> Verdict {
 fn judge_deleted<T>(found: Known<Option<T>>, exists: impl FnOnce(T) -> Verdict) -> Verdict {
     match found {
         Known::Unknown(why) => Verdict::unknown(why),
-        Known::Value(found) => found.map_or(Verdict::Holds, exists),
+        Known::Value(found) => found.map_or(Verdict::Passes, exists),
     }
 }

@@ -61,6 +61,6 @@ fn judge_existing(
         .find(|found| found.meta.uid == node.uid)
     {
         None => Verdict::not_yet(format!("node/{} no longer exists", node.name)),
-        Some(found) => problem(found).map_or(Verdict::Holds, Verdict::not_yet),
+        Some(found) => problem(found).map_or(Verdict::Passes, Verdict::not_yet),
     }
 }

@@ -112,7 +112,7 @@ pub(super) fn judge_helper(
 fn is_pod_deleted(situation: &Situation<'_>, pod_ref: &ObjectRef, relies_on_node: bool) -> Verdict {
     judge_deleted(situation.snapshot.pod(&pod_ref.uid), |pod| {
         if pod.is_held_down() {
-            return Verdict::Holds;
+            return Verdict::Passes;
         }
         let mut nodes = situation
             .snapshot
@@ -209,7 +209,7 @@ fn describe_node_problem(snapshot: &Snapshot, pod: &Pod) -> Option<String> {
 fn is_kept(situation: &Situation<'_>, pod: &ObjectRef) -> Verdict {
     match situation.snapshot.pod(&pod.uid) {
         Known::Unknown(why) => Verdict::unknown(why),
-        Known::Value(Some(found)) if found.meta.deleting.is_none() => Verdict::Holds,
+        Known::Value(Some(found)) if found.meta.deleting.is_none() => Verdict::Passes,
         Known::Value(_) => Verdict::broken(format!(
             "another user or controller has evicted or deleted pod/{}",
             pod.name
@@ -220,7 +220,7 @@ fn is_kept(situation: &Situation<'_>, pod: &ObjectRef) -> Verdict {
 fn is_terminating(situation: &Situation<'_>, pod: &ObjectRef) -> Verdict {
     judge_deleted(situation.snapshot.pod(&pod.uid), |found| {
         match found.meta.deleting {
-            Some(_) => Verdict::Holds,
+            Some(_) => Verdict::Passes,
             None => Verdict::not_yet(format!("pod/{} is not terminating", pod.name)),
         }
     })
@@ -249,7 +249,7 @@ fn has_nothing_to_replace(situation: &Situation<'_>, planned: &ObjectRef) -> Ver
     if is_same {
         Verdict::not_yet(format!("pod/{} is not deleted yet", planned.name))
     } else {
-        Verdict::Holds
+        Verdict::Passes
     }
 }
 
@@ -312,7 +312,7 @@ fn has_label(
         Known::Value(Some(pod)) => pod,
     };
     match pod.meta.labels.get(key).map(String::as_str) {
-        found if found == value => Verdict::Holds,
+        found if found == value => Verdict::Passes,
         Some(found) => Verdict::not_yet(format!("{} has label {key}={found}", pod_ref.name)),
         None => Verdict::not_yet(format!("{} has no label {key}", pod_ref.name)),
     }
@@ -371,7 +371,7 @@ fn is_reattached(
         .iter()
         .map(|volume| is_attachment_moved(snapshot, volume, from, node));
     attached
-        .fold(Verdict::Holds, Verdict::and)
+        .fold(Verdict::Passes, Verdict::and)
         .and(is_ready_on(pod, node))
 }
 
@@ -405,7 +405,7 @@ fn is_attachment_moved(
     }
 
     match attachment_on(to.as_str()) {
-        Some(new) if new.attached => Verdict::Holds,
+        Some(new) if new.attached => Verdict::Passes,
         Some(new) => Verdict::not_yet(format!(
             "pv/{name} is being attached to {to}{}",
             in_parentheses(new.problem.as_ref())
@@ -416,7 +416,7 @@ fn is_attachment_moved(
 
 fn is_ready_on(pod: &Pod, node: &NodeName) -> Verdict {
     if pod.is_ready() {
-        return Verdict::Holds;
+        return Verdict::Passes;
     }
     let waiting = pod
         .container_states
@@ -480,7 +480,7 @@ fn helper_pod_succeeded(situation: &Situation<'_>, name: &str, run: &RunId) -> V
         });
 
     match pod.phase.as_str() {
-        "Succeeded" => Verdict::Holds,
+        "Succeeded" => Verdict::Passes,
         "Failed" => Verdict::broken(format!(
             "helper pod {name} failed: {}",
             Quote::from(message.unwrap_or_default())

@@ -34,17 +34,17 @@ pub(super) fn judge(situation: &Situation<'_>, plan: &Plan, have: &RolesHave) ->
         RolesHave::NoPrimaryExcept {
             unless_managed: true,
             ..
-        } if !situation.topology.has_manual_roles() => Verdict::Holds,
+        } if !situation.topology.has_manual_roles() => Verdict::Passes,
         RolesHave::NoPrimaryExcept { pods, .. } => has_no_primary_except(situation, pods),
         RolesHave::NoSuccessorOf(pod) => is_not_replaced(situation, plan, pod),
-        RolesHave::NoUnknownExcept(_) if plan.accepts(Rule::NotPromoted) => Verdict::Holds,
+        RolesHave::NoUnknownExcept(_) if plan.accepts(Rule::NotPromoted) => Verdict::Passes,
         RolesHave::NoUnknownExcept(pods) => are_other_roles_known(situation, pods),
     }
 }
 
 fn is_primary(situation: &Situation<'_>, pod: &PodName) -> Verdict {
     if situation.is_primary(pod) || !situation.topology.has_manual_roles() {
-        return Verdict::Holds;
+        return Verdict::Passes;
     }
     match situation
         .topology
@@ -65,7 +65,7 @@ fn has_other_primary(situation: &Situation<'_>, pod: &PodName) -> Verdict {
         .primaries()
         .any(|primary| primary.pod != *pod)
     {
-        Verdict::Holds
+        Verdict::Passes
     } else if situation.is_primary(pod) {
         Verdict::broken(format!(
             "{pod} is the primary: its newest data may exist only there"
@@ -85,7 +85,7 @@ fn has_no_primary_except(situation: &Situation<'_>, pods: &[PodName]) -> Verdict
         .find(|member| !pods.contains(&member.pod) && !situation.is_sharded());
     match other {
         Some(member) => Verdict::broken(format!("{} is the primary now", member.pod)),
-        None => Verdict::Holds,
+        None => Verdict::Passes,
     }
 }
 
@@ -103,7 +103,7 @@ pub(in crate::planner) fn is_not_replaced(
             .member(pod)
             .is_some_and(|member| member.role.value().is_some())
     {
-        return Verdict::Holds;
+        return Verdict::Passes;
     }
 
     let verdict = has_no_primary_except(situation, std::slice::from_ref(pod));
@@ -122,7 +122,7 @@ fn are_other_roles_known(situation: &Situation<'_>, pods: &[PodName]) -> Verdict
     let hint = "if nobody has promoted that member, override with `resume --allow unknown-role`";
     match possible_primary_except(situation, pods) {
         Some(why) => Verdict::unknown(format!("{why}; {hint}")),
-        None => Verdict::Holds,
+        None => Verdict::Passes,
     }
 }
 

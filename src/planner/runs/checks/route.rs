@@ -78,7 +78,7 @@ fn service_selects(
     };
 
     match service.selector.get(key) {
-        Some(found) if found == value => Verdict::Holds,
+        Some(found) if found == value => Verdict::Passes,
         Some(found) => Verdict::not_yet(format!("service/{} selects {found}", service_ref.name)),
         None => Verdict::broken(format!(
             "the selector of service/{} no longer has {key}",
@@ -114,7 +114,7 @@ fn service_points_to(
         .collect();
     let address = situation.pod(to).and_then(|pod| pod.ip.as_deref());
     if address.is_some_and(|to| found.contains(&to)) && !found.contains(&not) {
-        Verdict::Holds
+        Verdict::Passes
     } else if found.is_empty() {
         Verdict::not_yet(format!("{list} has no addresses"))
     } else {
@@ -133,7 +133,7 @@ fn service_reaches(situation: &Situation<'_>, service: &str, member: &PodName) -
         .iter()
         .any(|found| found.meta.name == service && found.selects_labels(&pod.meta.labels));
     if !is_selected || snapshot.gap(Resource::Endpoints).is_some() {
-        return Verdict::Holds;
+        return Verdict::Passes;
     }
 
     // The endpoint of the old pod has the same name.
@@ -146,7 +146,7 @@ fn service_reaches(situation: &Situation<'_>, service: &str, member: &PodName) -
                 .is_some_and(|ip| endpoint.addresses.contains(ip))
     });
     if is_listed {
-        Verdict::Holds
+        Verdict::Passes
     } else {
         Verdict::not_yet(format!(
             "service/{service} has no endpoint for {member} yet"

@@ -29,8 +29,8 @@ pub(super) fn describe(has: &SetHas) -> String {
         }
         SetHas::Annotation { key, .. } => format!("the StatefulSet has annotation {key}"),
         SetHas::NoDeletion => "the StatefulSet is not deleted".to_owned(),
-        SetHas::Hold { set, held: true } => format!("statefulset/{} has OnDelete", set.name),
-        SetHas::Hold { set, held: false } => {
+        SetHas::Freeze { set, frozen: true } => format!("statefulset/{} has OnDelete", set.name),
+        SetHas::Freeze { set, frozen: false } => {
             format!("statefulset/{} has its own update strategy", set.name)
         }
         SetHas::Revision { set, revision } => {
@@ -56,13 +56,13 @@ pub(super) fn judge(situation: &Situation<'_>, has: &SetHas) -> Verdict {
     match has {
         SetHas::Replicas(number) => has_replicas(situation, *number),
         SetHas::MinReplicas(number) => has_replicas(situation, replicas.max(*number)),
-        SetHas::FewerReplicas(number) if replicas < *number => Verdict::Holds,
+        SetHas::FewerReplicas(number) if replicas < *number => Verdict::Passes,
         SetHas::FewerReplicas(_) => Verdict::not_yet(format!("replicas is {replicas}")),
         SetHas::ReadyPods(number) => are_ready(situation, *number),
         SetHas::Pods(pods) => pods_exist(situation, pods),
         SetHas::Annotation { key, value } => is_annotated(situation, key, value),
         SetHas::NoDeletion => Verdict::from_iter(check_not_deleting(situation)),
-        SetHas::Hold { set, held } => judge_set(situation, set, |set| is_held(set, *held)),
+        SetHas::Freeze { set, frozen } => judge_set(situation, set, |set| is_frozen(set, *frozen)),
         SetHas::Revision { set, revision } => {
             judge_set(situation, set, |set| has_revision(set, revision))
         }
@@ -72,7 +72,7 @@ pub(super) fn judge(situation: &Situation<'_>, has: &SetHas) -> Verdict {
 
 fn has_replicas(situation: &Situation<'_>, are: u32) -> Verdict {
     match situation.workload.replicas {
-        found if found == are => Verdict::Holds,
+        found if found == are => Verdict::Passes,
         found => Verdict::broken(format!(
             "replicas is {found}, not {are}: another user or controller changed it"
         )),
@@ -86,9 +86,9 @@ fn are_ready(situation: &Situation<'_>, ordinals: u32) -> Verdict {
     }
     let names =
         (0..ordinals).map(|ordinal| set.pod_name(set.first_ordinal.saturating_add(ordinal)));
-    names.fold(Verdict::Holds, |verdict, name| {
+    names.fold(Verdict::Passes, |verdict, name| {
         verdict.and(match situation.pod(&name) {
-            Some(pod) if pod.is_ready() => Verdict::Holds,
+            Some(pod) if pod.is_ready() => Verdict::Passes,
             Some(pod) => Verdict::not_yet(format!("{name} is not ready ({})", pod.phase)),
             None => match situation.snapshot.gap(Resource::Pods) {
                 Some(gap) => Verdict::unknown(gap.to_string()),
@@ -101,13 +101,13 @@ fn are_ready(situation: &Situation<'_>, ordinals: u32) -> Verdict {
 fn pods_exist(situation: &Situation<'_>, pods: &[PodName]) -> Verdict {
     match pods.iter().find(|name| situation.pod(name).is_none()) {
         Some(name) => Verdict::not_yet(format!("pod {name} not found")),
-        None => Verdict::Holds,
+        None => Verdict::Passes,
     }
 }
 
 fn is_annotated(situation: &Situation<'_>, key: &str, value: &str) -> Verdict {
     match situation.workload.meta.annotations.get(key) {
-        Some(found) if found == value => Verdict::Holds,
+        Some(found) if found == value => Verdict::Passes,
         Some(_) | None => Verdict::not_yet(format!(
             "the StatefulSet does not have annotation {key} yet"
         )),
@@ -135,21 +135,24 @@ fn judge_set(
     }
 }
 
-fn is_held(set: &Workload, held: bool) -> Verdict {
-    match (held, set.meta.annotations.contains_key(STRATEGY_ANNOTATION)) {
-        (true, _) if set.update == UpdateStrategy::OnDelete => Verdict::Holds,
+fn is_frozen(set: &Workload, frozen: bool) -> Verdict {
+    match (
+        frozen,
+        set.meta.annotations.contains_key(STRATEGY_ANNOTATION),
+    ) {
+        (true, _) if set.update == UpdateStrategy::OnDelete => Verdict::Passes,
         (true, _) => Verdict::broken(format!(
             "another user or controller reverted the strategy of {}",
             set.display()
         )),
-        (false, false) => Verdict::Holds,
+        (false, false) => Verdict::Passes,
         (false, true) => Verdict::not_yet(format!("{} still has OnDelete", set.display())),
     }
 }
 
 fn has_revision(set: &Workload, revision: &str) -> Verdict {
     match &set.status.update_revision {
-        found if found == revision => Verdict::Holds,
+        found if found == revision => Verdict::Passes,
         found => Verdict::broken(format!(
             "{} has revision {found}, not {revision}",
             set.display()
@@ -169,7 +172,7 @@ fn is_updated(situation: &Situation<'_>, set: &Workload) -> Verdict {
         .pods_of(&[set])
         .into_iter()
         .find(is_outdated)
-        .map_or(Verdict::Holds, |pod| {
+        .map_or(Verdict::Passes, |pod| {
             let name = &pod.meta.name;
             let rollout = situation.command("rollout", "");
             let reason =

@@ -112,7 +112,7 @@ fn is_claim_deleted(snapshot: &Snapshot, claim_ref: &ObjectRef) -> Verdict {
 /// of the data.
 pub(in crate::planner) fn are_claims_kept(snapshot: &Snapshot, claims: &[ObjectRef]) -> Verdict {
     let is_kept = |planned: &ObjectRef| match snapshot.claim(&planned.uid) {
-        Known::Value(Some(claim)) if claim.meta.deleting.is_none() => Verdict::Holds,
+        Known::Value(Some(claim)) if claim.meta.deleting.is_none() => Verdict::Passes,
         Known::Value(_) => Verdict::broken(format!(
             "pvc/{} was deleted since the run started: another volume may have the only copy now; \
              back it up before its member starts",
@@ -123,7 +123,7 @@ pub(in crate::planner) fn are_claims_kept(snapshot: &Snapshot, claims: &[ObjectR
     claims
         .iter()
         .map(is_kept)
-        .fold(Verdict::Holds, Verdict::and)
+        .fold(Verdict::Passes, Verdict::and)
 }
 
 fn is_volume_deleted(snapshot: &Snapshot, volume_ref: &ObjectRef) -> Verdict {
@@ -141,7 +141,7 @@ fn is_volume_deleted(snapshot: &Snapshot, volume_ref: &ObjectRef) -> Verdict {
 fn is_volume_kept(snapshot: &Snapshot, volume_ref: &ObjectRef) -> Verdict {
     match snapshot.volume(&volume_ref.uid) {
         Known::Unknown(why) => Verdict::unknown(why),
-        Known::Value(Some(volume)) if volume.meta.deleting.is_none() => Verdict::Holds,
+        Known::Value(Some(volume)) if volume.meta.deleting.is_none() => Verdict::Passes,
         Known::Value(_) => {
             Verdict::broken(format!("pv/{} was deleted, with its data", volume_ref.name))
         }
@@ -156,7 +156,7 @@ fn is_volume_reachable(snapshot: &Snapshot, volume: &ObjectRef) -> Verdict {
     if found.node_terms.is_empty()
         || ready.any(|node| found.node_terms.iter().any(|term| term.matches(node)))
     {
-        return Verdict::Holds;
+        return Verdict::Passes;
     }
     Verdict::broken(format!(
         "no node of pv/{} is known to be ready: the member could not start",

@@ -167,7 +167,7 @@ impl World {
             }
             Effect::EarlyRoute { .. } => unreachable!("only the scenes have slow probes"),
             Effect::Debug { .. } => unreachable!("only the scenes have a shell"),
-            Effect::HoldRollout { .. }
+            Effect::FreezeRollout { .. }
             | Effect::SetTemplate { .. }
             | Effect::Resize(_)
             | Effect::SnapshotClaims { .. } => {

@@ -91,11 +91,11 @@ fn a_consumer_behind_the_candidate_is_awaited_if_active_and_otherwise_refused() 
     let params = [("pod", "db-1"), ("primary", "db-0"), ("slots", "barman")];
     assert_ne!(
         scene(true, "0/4FFFFFF").judge("retains-wal", &params),
-        Verdict::Holds
+        Verdict::Passes
     );
     assert_eq!(
         scene(true, "0/5000000").judge("retains-wal", &params),
-        Verdict::Holds
+        Verdict::Passes
     );
 }
 

@@ -484,7 +484,7 @@ fn a_former_primary_does_not_return_to_its_volume_if_another_member_is_the_prima
     let verdict = |plan: &Plan| checks::is_not_replaced(&situation(&cluster), plan, &"db-2".into());
     assert_eq!(
         verdict(&plan),
-        Verdict::Holds,
+        Verdict::Passes,
         "it runs as a replica, and keeps its volume"
     );
     for check in [

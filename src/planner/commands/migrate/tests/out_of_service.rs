@@ -408,10 +408,10 @@ fn a_node_that_sends_a_heartbeat_again_is_not_tainted() {
             &cluster_with_node_off(change).snapshot,
         )
     };
-    assert_eq!(verdict_after(|_| ()), Verdict::Holds);
+    assert_eq!(verdict_after(|_| ()), Verdict::Passes);
     let later =
         verdict_after(|cluster| cluster.snapshot.taken_at += jiff::SignedDuration::from_secs(600));
-    assert_eq!(later, Verdict::Holds, "the current time does not matter");
+    assert_eq!(later, Verdict::Passes, "the current time does not matter");
     let broken =
         |change, description: &str| assert_eq!(verdict_after(change), Verdict::broken(description));
     broken(
@@ -468,7 +468,7 @@ fn undo_removes_the_taint_and_does_not_move_the_member() {
     };
     assert_eq!(
         is_off(&cluster),
-        Verdict::Holds,
+        Verdict::Passes,
         "whatever the state of the node"
     );
 }

@@ -21,7 +21,7 @@ fn verdict_after(change: impl FnOnce(&mut TestCluster)) -> Verdict {
 /// The reason why the check does not hold.
 fn why(change: impl FnOnce(&mut TestCluster)) -> String {
     match verdict_after(change) {
-        Verdict::Holds => "holds".to_owned(),
+        Verdict::Passes => "passes".to_owned(),
         Verdict::Fails(Objection {
             kind: ObjectionKind::Transient,
             reason: why,
@@ -174,7 +174,7 @@ fn the_wait_ends_once_the_member_is_ready() {
         why(starting),
         "db-2 is starting on node-1 (ContainerCreating)"
     );
-    assert_eq!(verdict_after(run_on_target), Verdict::Holds);
+    assert_eq!(verdict_after(run_on_target), Verdict::Passes);
     let other_volume = |cluster: &mut TestCluster| {
         run_on_target(cluster);
         cluster
@@ -184,7 +184,7 @@ fn the_wait_ends_once_the_member_is_ready() {
     };
     assert_eq!(
         verdict_after(other_volume),
-        Verdict::Holds,
+        Verdict::Passes,
         "volumes of other pods do not matter"
     );
 }

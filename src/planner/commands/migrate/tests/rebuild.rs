@@ -235,7 +235,7 @@ fn undo_returns_to_the_old_volume_as_long_as_it_exists() {
             &cluster.snapshot,
         )
     };
-    assert_eq!(kept(&cluster), Verdict::Holds);
+    assert_eq!(kept(&cluster), Verdict::Passes);
     let replicating = |cluster: &TestCluster| {
         judge(
             &back.step(0).unwrap().requires[2..3],
@@ -250,19 +250,19 @@ fn undo_returns_to_the_old_volume_as_long_as_it_exists() {
             &cluster.snapshot,
         )
     };
-    assert_eq!(sources(&cluster), Verdict::Holds);
+    assert_eq!(sources(&cluster), Verdict::Passes);
     cluster.snapshot.claims[0].meta.uid = "new".into();
     assert_ne!(
         sources(&cluster),
-        Verdict::Holds,
+        Verdict::Passes,
         "an empty master would overwrite the old volume"
     );
     cluster.member(2).role = Known::Unknown("no answer".to_owned());
-    assert_ne!(replicating(&cluster), Verdict::Holds);
+    assert_ne!(replicating(&cluster), Verdict::Passes);
     cluster.snapshot.pods[2].meta.finalizers = vec![HOLD_FINALIZER.to_owned()];
     assert_eq!(
         replicating(&cluster),
-        Verdict::Holds,
+        Verdict::Passes,
         "the undo does not wait for a member that it has evicted"
     );
     cluster.snapshot.volumes.remove(2);
@@ -359,8 +359,9 @@ fn a_member_does_not_return_to_a_volume_on_a_dead_node() {
         relocation.claims[0].volume.clone(),
         VolumeIs::Reachable,
     )];
-    let holds = |change: Change| judge(&checks, &plan, &cluster(change).snapshot) == Verdict::Holds;
-    assert!(holds(|_| ()) && !holds(|cluster| cluster.node_down(2)));
+    let passes =
+        |change: Change| judge(&checks, &plan, &cluster(change).snapshot) == Verdict::Passes;
+    assert!(passes(|_| ()) && !passes(|cluster| cluster.node_down(2)));
 }
 
 #[test]

@@ -140,7 +140,7 @@ pub(super) fn recover(
         ],
     ));
     for old in members()
-        .filter(|member| **member != name && no_writes_routed(situation, member) != Verdict::Holds)
+        .filter(|member| **member != name && no_writes_routed(situation, member) != Verdict::Passes)
     {
         begin.extend(plan_failover_routing(situation, old, &first.server).steps);
     }

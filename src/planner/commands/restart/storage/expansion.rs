@@ -31,7 +31,7 @@ pub(super) fn remaining<'a>(situation: &Situation<'a>, storage: &StorageChange) 
     let all = member_claims(situation, storage)
         .into_iter()
         .chain(orphaned);
-    all.filter(|claim| is_expanded(situation, storage, claim) != Verdict::Holds)
+    all.filter(|claim| is_expanded(situation, storage, claim) != Verdict::Passes)
         .collect()
 }
 
@@ -280,12 +280,12 @@ pub(in crate::planner) fn is_expanded(
         _ if claim.requested_bytes != storage.volume.bytes => Verdict::broken(format!(
             "another user or controller changed the size of pvc/{name}"
         )),
-        Expansion::Complete => Verdict::Holds,
+        Expansion::Complete => Verdict::Passes,
         Expansion::AwaitsNode {
             since,
             needs_remount,
         } if needs_remount || !is_mounted(situation, claim) || since.is_some_and(is_overdue) => {
-            Verdict::Holds
+            Verdict::Passes
         }
         Expansion::AwaitsNode { .. } => Verdict::not_yet(format!(
             "the kubelet has not grown the file system of pvc/{name} yet"
@@ -315,9 +315,9 @@ pub(in crate::planner) fn has_grown(
         .find(|usage| usage.claim == claim.name())
     {
         _ if claim.expansion() != Expansion::Complete || !is_mounted(situation, claim) => {
-            Verdict::Holds
+            Verdict::Passes
         }
-        Some(usage) if usage.capacity_bytes > before => Verdict::Holds,
+        Some(usage) if usage.capacity_bytes > before => Verdict::Passes,
         Some(_) => Verdict::not_yet(format!(
             "the kubelet still measures {} for pvc/{name}",
             bytes(before)
