@@ -594,7 +594,10 @@ impl<'a> LiveCluster<'a> {
 
         // A journal can name any address and node beside the uid of a real pod.
         let pod = current.ok_or_else(no_address)?;
-        let address = pod.json()["status"]["podIP"].as_str();
+        let address = pod
+            .status
+            .as_ref()
+            .and_then(|status| status.pod_ip.as_deref());
         Ok(EndpointTarget {
             pod: planned.pod.clone(),
             address: address.ok_or_else(no_address)?.to_owned(),

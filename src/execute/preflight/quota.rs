@@ -6,7 +6,10 @@
 use std::collections::BTreeMap;
 use std::fmt::Display;
 
-use k8s_openapi::api::core::v1::{PersistentVolume, Pod, ResourceQuota};
+use k8s_openapi::api::core::v1::{
+    PersistentVolume, Pod, ResourceQuota, ScopedResourceSelectorRequirement as Scope,
+};
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::Problem;
@@ -17,7 +20,6 @@ use super::remaining::{Remaining, Weight};
 use super::usage::{CPU, MEMORY, Usage, format_amount, parse_amount};
 use super::waiting::{self, Waiting};
 use crate::cluster::{Cluster, Stored};
-use crate::execute::effects::elements;
 use crate::journal::{JournalLocation, Journals};
 use crate::model::{
     KEEPER_LABEL, Namespace, Objection, PodName, RETAINED_LABEL, Rule, retained_for,
@@ -94,7 +96,7 @@ pub(super) async fn check(
     let mut problems = Vec::new();
     let mut ledger = Ledger::default();
     for quota in &quotas {
-        if let Some(limits) = Limit::all_of(quota.json()) {
+        if let Some(limits) = Limit::all_of(quota) {
             ledger.limits.extend(limits);
         } else {
             let subject = format!(
@@ -195,7 +197,7 @@ pub(super) async fn check_journals(
     let mut problems = Vec::new();
     for quota in &quotas {
         let mut too_small = Vec::new();
-        for mut limit in Limit::all_of(quota.json()).unwrap_or_default() {
+        for mut limit in Limit::all_of(quota).unwrap_or_default() {
             limit.needed = limit.used.saturating_add(count);
             if matches!(limit.resource.as_str(), "configmaps" | "count/configmaps")
                 && limit.needed > limit.hard
@@ -299,7 +301,7 @@ fn raise_command(limits: &[Limit], namespace: &Namespace) -> CommandLine {
 struct Limit {
     quota: String,
     /// The expressions of its scope selector.
-    scopes: Vec<Value>,
+    scopes: Vec<Scope>,
     resource: String,
     used: u64,
     hard: u64,
@@ -310,13 +312,16 @@ struct Limit {
 impl Limit {
     /// The limits in the status of a quota, which admission enforces; `None` if it is unknown which
     /// objects they apply to.
-    fn all_of(quota: &Value) -> Option<Vec<Self>> {
-        let spec = &quota["spec"];
-        let mut scopes: Vec<Value> = elements(&spec["scopeSelector"]["matchExpressions"])
-            .cloned()
-            .collect();
-        for name in elements(&spec["scopes"]) {
-            scopes.push(json!({"scopeName": name, "operator": "Exists"}));
+    fn all_of(quota: &ResourceQuota) -> Option<Vec<Self>> {
+        let spec = quota.spec.clone().unwrap_or_default();
+        let selector = spec.scope_selector.unwrap_or_default();
+        let mut scopes = selector.match_expressions.unwrap_or_default();
+        for scope_name in spec.scopes.unwrap_or_default() {
+            scopes.push(Scope {
+                scope_name,
+                operator: "Exists".to_owned(),
+                values: None,
+            });
         }
         if scopes
             .iter()
@@ -325,15 +330,16 @@ impl Limit {
             return None;
         }
 
-        let status = &quota["status"];
+        let status = quota.status.clone().unwrap_or_default();
+        let used = status.used.unwrap_or_default();
         let mut limits = Vec::new();
-        for (resource, value) in status["hard"].as_object().into_iter().flatten() {
-            let hard = parse_amount(resource, value);
+        for (resource, value) in status.hard.iter().flatten() {
+            let hard = parse_amount(resource, &json!(value));
             limits.push(Self {
-                quota: name_of(quota).to_owned(),
+                quota: quota.metadata.name.clone().unwrap_or_default(),
                 scopes: scopes.clone(),
                 resource: resource.clone(),
-                used: parse_amount(resource, &status["used"][resource]),
+                used: parse_amount(resource, &json!(used.get(resource))),
                 hard,
                 needed: hard,
             });
@@ -356,21 +362,26 @@ impl Limit {
 
 /// Whether a pod is in the scope of a quota; `None` for a scope that is not supported.
 /// <https://kubernetes.io/docs/concepts/policy/resource-quotas/#quota-scopes>
-fn is_in_scope(pod: &Value, scope: &Value) -> Option<bool> {
+fn is_in_scope(pod: &Value, scope: &Scope) -> Option<bool> {
     let usage = Usage::of(Kind::Pod, pod);
     let is_best_effort = usage.get(CPU) == 0 && usage.get(MEMORY) == 0;
-    let has_deadline = pod["spec"]["activeDeadlineSeconds"].is_number();
-    let class = &pod["spec"]["priorityClassName"];
-    let is_listed = elements(&scope["values"]).any(|value| value == class);
-    match (scope["scopeName"].as_str()?, scope["operator"].as_str()?) {
+    let spec = Pod::deserialize(pod)
+        .ok()
+        .and_then(|pod| pod.spec)
+        .unwrap_or_default();
+    let has_deadline = spec.active_deadline_seconds.is_some();
+    let class = spec.priority_class_name.as_ref();
+    let mut values = scope.values.iter().flatten();
+    let is_listed = values.any(|value| Some(value) == class);
+    match (scope.scope_name.as_str(), scope.operator.as_str()) {
         ("Terminating", _) => Some(has_deadline),
         ("NotTerminating", _) => Some(!has_deadline),
         ("BestEffort", _) => Some(is_best_effort),
         ("NotBestEffort", _) => Some(!is_best_effort),
         ("PriorityClass", "In") => Some(is_listed),
         ("PriorityClass", "NotIn") => Some(!is_listed),
-        ("PriorityClass", "Exists") => Some(class.is_string()),
-        ("PriorityClass", "DoesNotExist") => Some(class.is_null()),
+        ("PriorityClass", "Exists") => Some(class.is_some()),
+        ("PriorityClass", "DoesNotExist") => Some(class.is_none()),
         _ => None,
     }
 }
@@ -557,7 +568,7 @@ mod tests {
         }});
         let data = named("data");
         let ledger = Ledger {
-            limits: Limit::all_of(&quota).unwrap_or_default(),
+            limits: Limit::all_of(&serde_json::from_value(quota).unwrap()).unwrap_or_default(),
             objects: BTreeMap::from([((Kind::Pvc, "data"), &data)]),
             waiting: Vec::new(),
         };
@@ -591,7 +602,7 @@ mod tests {
             "spec": {"scopeSelector": {"matchExpressions": [scope]}},
             "status": {"hard": {"pods": "0"}},
         });
-        let limits = Limit::all_of(&quota).unwrap();
+        let limits = Limit::all_of(&serde_json::from_value(quota).unwrap()).unwrap();
         for (class, amount) in [("high", 1), ("low", 0)] {
             let pod = json!({"spec": {"priorityClassName": class}});
             assert_eq!(limits[0].amount_of(Kind::Pod, &pod), amount);
