@@ -17,10 +17,8 @@ use super::promote::{Method, Promote, candidates};
 use super::restart::check_stop;
 use super::restart::member::replace;
 use crate::analyze::facts::{PodState, Row};
-use crate::engine;
 use crate::model::{
-    Accepted, CopyState, Known, Node, NodeName, Objection, Overrides, PodName, Resource, Role,
-    Rule, SyncState,
+    Accepted, Node, NodeName, Objection, Overrides, PodName, Resource, Role, Rule, SyncState,
 };
 use crate::phrase::{CommandLine, count, kubectl, list, text};
 use crate::plan::{
@@ -32,7 +30,7 @@ use crate::planner::parts::draft::Draft;
 use crate::planner::parts::fixed_primary::why_primary_stays;
 use crate::planner::parts::members::{is_primary, replicas_of, scheduling_conflicts};
 use crate::planner::parts::pooler::can_pause_clients;
-use crate::planner::parts::stop::{Disruption, concerns_new_pod};
+use crate::planner::parts::stop::{Disruption, concerns_new_pod, may_stop_after};
 use crate::planner::parts::{access, downtime};
 
 /// Timeout of one request.
@@ -469,25 +467,8 @@ fn check_together(
         return Vec::new();
     }
 
-    let mut topology = situation.topology.clone();
-    let copies = topology.parts.iter_mut().flat_map(|part| &mut part.copies);
-    for copy in copies.filter(|copy| copy.pod.as_ref().is_some_and(|pod| stopped.contains(pod))) {
-        copy.state = CopyState::Unavailable;
-    }
-
     let member = switchover.map_or(&row.pod, |switchover| &switchover.to);
-    let is_replica = topology
-        .member(member)
-        .is_some_and(|member| member.role == Known::Value(Role::Replica));
-    let shortages = engine::blockers(&topology, member)
-        .into_iter()
-        .map(|objection| {
-            if objection.rule == Rule::LastCopy && is_replica {
-                objection.under(Rule::LastReplica)
-            } else {
-                objection
-            }
-        });
+    let shortages = may_stop_after(situation, member, stopped);
     let pdbs = situation
         .sets
         .iter()
@@ -520,7 +501,7 @@ fn check_together(
         }
         .fix(&hint)
     };
-    shortages.chain(of_pdbs).map(together).collect()
+    shortages.into_iter().chain(of_pdbs).map(together).collect()
 }
 
 fn migrate_command(situation: &Situation<'_>, pod: &PodName) -> CommandLine {

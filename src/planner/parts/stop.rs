@@ -3,8 +3,10 @@
 
 use super::fixed_primary::why_primary_stays;
 use crate::analyze::facts::{PodState, Row};
-use crate::engine::FollowEmpty;
-use crate::model::{Code, EphemeralKind, Needs, Objection, Overrides, Part, PodName, Role, Rule};
+use crate::engine::{self, FollowEmpty};
+use crate::model::{
+    Code, CopyState, EphemeralKind, Needs, Objection, Overrides, Part, PodName, Role, Rule,
+};
 use crate::phrase::{Text, kubectl, text};
 use crate::plan::{ObjectRef, Plan};
 use crate::planner::Situation;
@@ -32,7 +34,7 @@ pub(crate) fn may_stop(
     how: Disruption,
     is_demoted_first: bool,
 ) -> Vec<Objection> {
-    let unavoidable = unavoidable(situation, row);
+    let unavoidable = unavoidable(situation, &row.pod);
     let applies = |Objection { rule, .. }: &&Objection| match how {
         _ if unavoidable.contains(rule)
             && (how != Disruption::Rebuild || *rule == Rule::LastReplica) =>
@@ -73,6 +75,52 @@ pub(crate) fn may_stop(
         Disruption::Restart | Disruption::Move | Disruption::Rebuild => {}
     }
     found
+}
+
+/// The reasons not to stop a member while those that were `stopped` before it are still down.
+pub(crate) fn may_stop_after(
+    situation: &Situation<'_>,
+    member: &PodName,
+    stopped: &[PodName],
+) -> Vec<Objection> {
+    let mut topology = situation.topology.clone();
+    let copies = topology.parts.iter_mut().flat_map(|part| &mut part.copies);
+    for copy in copies.filter(|copy| copy.pod.as_ref().is_some_and(|pod| stopped.contains(pod))) {
+        copy.state = CopyState::Unavailable;
+    }
+
+    let role = topology
+        .member(member)
+        .and_then(|member| member.role.value());
+    let mut found: Vec<_> = engine::blockers(&topology, member)
+        .into_iter()
+        .map(|objection| {
+            if objection.rule == Rule::LastCopy && role == Some(&Role::Replica) {
+                objection.under(Rule::LastReplica)
+            } else {
+                objection
+            }
+        })
+        .collect();
+
+    // Two members with the same data need not be down together, so nothing is unavoidable then.
+    if !stopped
+        .iter()
+        .any(|other| may_share_data(situation, member, other))
+    {
+        let unavoidable = unavoidable(situation, member);
+        found.retain(|objection| !unavoidable.contains(&objection.rule));
+    }
+    found
+}
+
+fn may_share_data(situation: &Situation<'_>, member: &PodName, other: &PodName) -> bool {
+    match replicas_of_shard(situation, member) {
+        Some(replicas) => {
+            replicas.is_on(other) || situation.shard_primary_of(member).as_ref() == Some(other)
+        }
+        None => !situation.topology.has_independent_servers(),
+    }
 }
 
 /// Runs the checks of a command again, immediately before the planned `pod` is taken down.
@@ -154,7 +202,7 @@ fn check_total_loss(situation: &Situation<'_>, member: &PodName) -> Option<Objec
 
 /// The rules that no order of steps could keep in this installation. The plan states the
 /// consequences instead, and the user confirms them.
-fn unavoidable(situation: &Situation<'_>, row: &Row) -> Vec<Rule> {
+fn unavoidable(situation: &Situation<'_>, member: &PodName) -> Vec<Rule> {
     let mut rules = Vec::new();
     if situation.is_alone() {
         rules.extend([Rule::Primary, Rule::LastCopy, Rule::Quorum, Rule::InSync]);
@@ -163,12 +211,12 @@ fn unavoidable(situation: &Situation<'_>, row: &Row) -> Vec<Rule> {
         }
     } else if situation.topology.has_independent_servers() {
         rules.extend([Rule::NotReplicated, Rule::LastCopy]);
-    } else if situation.is_sole_primary(&row.pod)
-        && why_primary_stays(situation, &row.pod, &Overrides::default()).is_some()
+    } else if situation.is_sole_primary(member)
+        && why_primary_stays(situation, member, &Overrides::default()).is_some()
     {
         rules.push(Rule::Primary);
     }
-    if has_one_replica(situation, &row.pod) {
+    if has_one_replica(situation, member) {
         rules.push(Rule::LastReplica);
     }
     rules
@@ -341,4 +389,51 @@ pub(crate) fn check_restart(situation: &Situation<'_>, member: &PodName) -> Opti
         "run a failover first: {}",
         situation.command("promote", " --failover")
     )))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::analyze::Criteria;
+    use crate::analyze::tests::build::TestCluster;
+    use crate::model::PartCopy;
+
+    fn part(needs: Needs, pods: &[&str]) -> Part {
+        let copies = pods.iter().map(|pod| PartCopy {
+            pod: Some((*pod).into()),
+            state: CopyState::InSync,
+        });
+        Part::data("shard", pods.join("+"), needs, copies)
+    }
+
+    /// The rules against stopping the replica db-1 while db-2 is down.
+    fn rules(parts: Vec<Part>) -> Vec<Rule> {
+        let cluster = TestCluster::healthy();
+        let uid = &cluster.snapshot.workloads[0].meta.uid;
+        let criteria = Criteria {
+            max_lag_bytes: 0,
+            engine: None,
+        };
+        let mut situation = Situation::new(&cluster.snapshot, uid, None, &criteria).unwrap();
+        situation.topology = cluster.topology.clone();
+        situation.topology.parts = parts;
+
+        let found = may_stop_after(&situation, &"db-1".into(), &["db-2".into()]);
+        found.iter().map(|objection| objection.rule).collect()
+    }
+
+    #[test]
+    fn members_may_be_down_together_unless_a_shard_or_a_quorum_needs_one() {
+        let mut shards = vec![
+            part(Needs::Replica, &["db-1"]),
+            part(Needs::Replica, &["db-2"]),
+        ];
+        assert_eq!(rules(shards.clone()), []);
+
+        shards.push(part(Needs::Quorum, &["db-0", "db-1", "db-2"]));
+        assert_eq!(rules(shards), [Rule::Quorum]);
+
+        let shard = part(Needs::Replica, &["db-1", "db-2"]);
+        assert_eq!(rules(vec![shard]), [Rule::LastReplica]);
+    }
 }
