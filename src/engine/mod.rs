@@ -3,6 +3,14 @@
 //!
 //! An engine does no I/O. It returns the commands to run in a container ([`Engine::probes`]) and
 //! parses their output ([`Engine::read`]).
+//!
+//! A script is several files in a row, which share their variables. It must run in dash, bash and
+//! `busybox sh`, with a read-only root file system. Process 1 of a server reaps no orphans, so a
+//! script limits a command with `with_timeout`, never with the program `timeout`. It shares the
+//! server's memory limit, so it starts a VM only through `with_room`.
+//!
+//! A script that changes something prints its result last: `ok`, `again`, `failed` or `unknown`
+//! (`result.sh`). Only `again` is repeated; without a result, the executor reads the state first.
 
 pub(crate) mod addition;
 pub(crate) mod answer;

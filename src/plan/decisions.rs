@@ -4,6 +4,9 @@
 //! as they are described, the objects that they change, their conditions, and the risks. The
 //! arguments of commands are not on the screen, and may list what clients create and delete. They
 //! are not compared, and the run takes them from the newer plan.
+//!
+//! So a value that clients change, such as a number of keys, belongs in no description and no
+//! condition. The step that needs the value measures it, in its script or by a `Lookup`.
 
 use super::{AppliedWhen, Check, Effect, EngineCheck, Operation, Plan, Step, Undo};
 use crate::model::Accepted;

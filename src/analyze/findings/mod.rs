@@ -1,5 +1,8 @@
 //! What is wrong. A rule reports what it measures about one object; `advice` adds what that means
 //! and what to do, and `causes` links findings to those that explain them.
+//!
+//! `evidence` quotes the events and the gravest log line of a member, and `advice` looks them up in
+//! `symptoms.yaml`. `cures` and `template` build the commands that repair the member.
 
 mod advice;
 

@@ -2,6 +2,9 @@
 //!
 //! The run has no pause in the sense of `plan/pause.rs`. After a signal or a lost connection, the
 //! files may be half repaired, so the member must stay down.
+//!
+//! The shell is a step, so the lock is renewed while it is open. An undo writes the copy of the
+//! files back in place, which needs no rights on PVs.
 
 use jiff::Timestamp;
 

@@ -1,5 +1,9 @@
 //! Keeps the state that does not replicate, such as settings and access rules, and names what it
 //! cannot keep. No engine's steps know of this.
+//!
+//! A plan copies differences to the candidate before the pause, saves and restores the entries that
+//! exist only in memory, and compares the members at the end. Values may be secrets, so a plan has
+//! only their names, and the values travel by `Effect::Pipe`.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,8 @@
 //! Gives a member an existing volume, in two runs: helper pods read both volumes, and the second
 //! plan is made from their reports. This file checks the objects, `files` the reports.
+//!
+//! The second run fences the replicas, and replaces the PVC of the held member. Further runs then
+//! rebuild each replica from the new data.
 
 mod files;
 mod login;

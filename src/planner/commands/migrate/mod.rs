@@ -1,6 +1,9 @@
 //! Plans a migration. Volumes that are pinned to the member's node are copied: first while the
 //! member runs, then the last changes while it is down. Volumes that other nodes can use are
 //! reattached.
+//!
+//! A member that gets new volumes is held from before its eviction until their swap. The taint only
+//! reserves its place on the target node.
 
 mod claims;
 mod cleanup;

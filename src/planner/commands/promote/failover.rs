@@ -1,4 +1,8 @@
 //! A failover: the failed primary is fenced, a replica is promoted, and clients are redirected.
+//!
+//! If the node of the failed primary is ready, a helper pod turns its volumes into those of a
+//! replica, or the engine demotes the member when it returns. Otherwise the run ends without that
+//! member, and a repair or a rebuild brings it back.
 
 use super::parts::{PlanParts, ask_engine};
 use super::phases::{self, Promoted, only_primaries};

@@ -2,6 +2,8 @@
 //!
 //! The [`World`] advances by one tick with every request. This module adds the journal, and faults
 //! of the process.
+//!
+//! Its effects repeat the conditions of `src/execute/live.rs`, so change both together.
 
 mod acts;
 mod effects;
