@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use itertools::Itertools;
 use serde_json::{Map, Value, json};
 
-use super::revision::describe_changes;
+use super::revision::{ChangedField, TemplateDifference, template_changes};
 use super::{ContainerName, Labels, Namespace, Snapshot, Workload, image_tag, parse_quantity};
 use crate::phrase::{name_or_quote, quantity};
 
@@ -94,11 +94,14 @@ impl SetSpec {
     }
 
     /// Describes how the pod template of another spec differs; empty if no pod restarts for it.
-    pub fn template_differences(&self, new: &Self) -> Vec<String> {
+    pub fn template_differences(&self, new: &Self) -> Vec<TemplateDifference> {
         let (old, new) = (self.field("template"), new.field("template"));
-        let mut changes = describe_changes(&old, &new);
+        let mut changes = template_changes(&old, &new);
         if changes.is_empty() && old != new {
-            changes.push("the order or a repeated item of a list changed".to_owned());
+            changes.push(TemplateDifference {
+                field: ChangedField::Spec,
+                description: "the order or a repeated item of a list changed".to_owned(),
+            });
         }
         changes
     }
@@ -433,7 +436,7 @@ mod tests {
                 "status": {"phase": "Pending"},
             }),
         );
-        assert_eq!(stored.template_differences(&written), [""; 0]);
+        assert_eq!(stored.template_differences(&written), []);
         assert_eq!(stored.immutable_differences(&written), [""; 0]);
     }
 
@@ -452,7 +455,10 @@ mod tests {
         );
         assert_eq!(
             old.template_differences(&new),
-            ["containers.db.securityContext.runAsUser added"]
+            [TemplateDifference {
+                field: ChangedField::Spec,
+                description: "containers.db.securityContext.runAsUser added".to_owned()
+            }]
         );
     }
 }

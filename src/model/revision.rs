@@ -160,7 +160,10 @@ impl Revision {
     /// Describes each field that differs in another revision: "containers.db.image postgres:17.1 ->
     /// postgres:17.2".
     pub fn changes(&self, other: &Self) -> Vec<String> {
-        describe_changes(&self.template, &other.template)
+        template_changes(&self.template, &other.template)
+            .into_iter()
+            .map(|change| change.description)
+            .collect()
     }
 
     /// Whether the containers of another revision start in the same way and in the same
@@ -214,8 +217,27 @@ impl Revision {
     }
 }
 
-/// Like [`Revision::changes`], for two pod templates.
-pub(super) fn describe_changes(old: &Value, new: &Value) -> Vec<String> {
+/// A field that differs between two pod templates.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TemplateDifference {
+    pub field: ChangedField,
+    /// "containers.db.image postgres:17.1 -> postgres:17.2"
+    pub description: String,
+}
+
+/// The kinds of fields in a pod template, the most important one first.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ChangedField {
+    /// The image of a container or an init container that both templates have.
+    Image {
+        from: String,
+        to: String,
+    },
+    Spec,
+    Metadata,
+}
+
+pub(super) fn template_changes(old: &Value, new: &Value) -> Vec<TemplateDifference> {
     let (old, new) = (fields(old), fields(new));
     let paths: BTreeSet<_> = old
         .keys()
@@ -236,10 +258,21 @@ pub(super) fn describe_changes(old: &Value, new: &Value) -> Vec<String> {
             (_, None) => "removed".to_owned(),
             (Some(_), Some(_)) => "changed".to_owned(),
         };
-        format!(
-            "{} {change}",
-            name_or_quote(path.strip_prefix(&["spec"]).unwrap_or(path).join("."))
-        )
+        let field = match (path.as_slice(), old.get(path), new.get(path)) {
+            (["spec", "containers" | "initContainers", _, "image"], Some(old), Some(new)) => {
+                ChangedField::Image {
+                    from: text(old),
+                    to: text(new),
+                }
+            }
+            (["metadata", ..], _, _) => ChangedField::Metadata,
+            _ => ChangedField::Spec,
+        };
+        let name = name_or_quote(path.strip_prefix(&["spec"]).unwrap_or(path).join("."));
+        TemplateDifference {
+            field,
+            description: format!("{name} {change}"),
+        }
     };
     paths.into_iter().map(describe).collect()
 }

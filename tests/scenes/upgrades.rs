@@ -153,6 +153,29 @@ fn the_commands_that_diff_prints_end_its_problems() {
 }
 
 #[test]
+fn diff_shows_a_new_init_image_beside_a_new_server_image() {
+    let scene = before_upgrade();
+    let same_images = changed(&[("postgres:17", "postgres:17.7")]);
+    let shown = run_with(&scene, &same_images, &["diff"]).expect_exit(0);
+    assert_eq!(
+        shown.stdout.matches("postgres:17.7").count(),
+        1,
+        "{shown:?}"
+    );
+
+    // The init container is the first one in the manifest.
+    let other_images = same_images.replacen("postgres:17.7", "busybox:1.38", 1);
+    let shown = run_with(&scene, &other_images, &["diff"]).expect_exit(0);
+    for text in [
+        "image postgres:17 -> postgres:17.7",
+        "initContainers.clone.image",
+        "busybox:1.38",
+    ] {
+        assert!(shown.contains(text), "{shown:?}");
+    }
+}
+
+#[test]
 fn diff_knows_what_helm_deletes_and_what_replaces_it() {
     let annotated = format!("labels: {{app: db}}, annotations: {RELEASE}}}\nspec");
     let installed = changed(&[

@@ -3,8 +3,8 @@
 use super::{Kind, Prediction, Running, Update};
 use crate::analyze::facts::upgrade::short_image;
 use crate::model::{
-    Call, Change, ClaimPolicy, Command, MAX_MEMBERS, PodName, Request, Severity, UpdateStrategy,
-    Workload, new_labels,
+    Call, Change, ChangedField, ClaimPolicy, Command, MAX_MEMBERS, PodName, Request, Severity,
+    TemplateDifference, UpdateStrategy, Workload, new_labels,
 };
 use crate::phrase::{agree, few, kubectl};
 
@@ -164,7 +164,7 @@ fn restarted(update: &Update<'_>, new: &Workload) -> Option<Prediction> {
 }
 
 /// The new images, and the first of the other changes. Charts change labels with each version.
-fn summarise(update: &Update<'_>, mut changes: Vec<String>) -> Vec<String> {
+fn summarise(update: &Update<'_>, mut changes: Vec<TemplateDifference>) -> Vec<String> {
     let mut lines = Vec::new();
     for old in &update.old.template.containers {
         let mut containers = update.new.template.containers.iter();
@@ -181,13 +181,17 @@ fn summarise(update: &Update<'_>, mut changes: Vec<String>) -> Vec<String> {
         if !lines.contains(&line) {
             lines.push(line);
         }
-    }
-    if !lines.is_empty() {
-        changes.retain(|change| !change.contains(".image "));
+
+        // The line also stands for an init container with the same images.
+        let shown = ChangedField::Image {
+            from: old.image.clone(),
+            to: new.image.clone(),
+        };
+        changes.retain(|change| change.field != shown);
     }
 
-    changes.sort_by_key(|change| change.starts_with("metadata."));
-    lines.append(&mut changes);
+    changes.sort_by(|left, right| left.field.cmp(&right.field));
+    lines.extend(changes.into_iter().map(|change| change.description));
     if lines.len() > SHOWN_CHANGES + 1 {
         let hidden = lines.split_off(SHOWN_CHANGES);
         lines.push(format!("and {} more", hidden.len()));
@@ -196,7 +200,7 @@ fn summarise(update: &Update<'_>, mut changes: Vec<String>) -> Vec<String> {
 }
 
 /// Without the labels that `recreate` gives to the running pods.
-fn template_changes(update: &Update<'_>) -> Vec<String> {
+fn template_changes(update: &Update<'_>) -> Vec<TemplateDifference> {
     let Update {
         old,
         old_spec,
