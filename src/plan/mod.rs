@@ -354,17 +354,15 @@ impl std::fmt::Display for Goal {
 
 /// A risk that the user accepts by typing a word instead of `y`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub struct Confirmation {
     /// The statement that the user confirms: "unreplicated transactions on db-0 are lost".
     pub statement: String,
     pub word: String,
-}
-
-impl Confirmation {
-    /// Whether `--yes` replaces it only together with `--allow node-off`.
-    pub fn is_about_node_off(&self) -> bool {
-        self.statement.contains(" is powered off")
-    }
+    /// Whether the user confirms that a node is powered off. `--yes` replaces such a confirmation
+    /// only together with `--allow node-off`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_about_node_off: bool,
 }
 
 /// A former primary that does not run after a promotion.

@@ -134,6 +134,7 @@ impl Effect {
         Some(Confirmation {
             statement: format!("{self} (cannot be undone)"),
             word: object.name.clone(),
+            is_about_node_off: false,
         })
     }
 
@@ -153,6 +154,7 @@ impl Effect {
                 node.name
             ),
             word: node.name.clone(),
+            is_about_node_off: true,
         })
     }
 }

@@ -177,6 +177,7 @@ pub fn restore(
             run.plan.made_at.strftime("%Y-%m-%d %H:%M UTC")
         ),
         word: member.to_string(),
+        is_about_node_off: false,
     });
 
     let mut steps = Vec::new();

@@ -102,6 +102,7 @@ pub(super) fn node_off_confirmation(node: &str) -> Confirmation {
     Confirmation {
         statement: format!("node/{node} is powered off, and nothing runs on it"),
         word: node.to_owned(),
+        is_about_node_off: true,
     }
 }
 

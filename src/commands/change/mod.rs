@@ -606,7 +606,7 @@ impl Change<'_> {
             return Ok(());
         }
         let mut confirmations = plans.iter().flat_map(|plan| &plan.confirmations);
-        if confirmations.any(Confirmation::is_about_node_off) {
+        if confirmations.any(|confirmation| confirmation.is_about_node_off) {
             return Err(Failure::refused("no terminal to confirm on")
                 .hint("if the node is certainly powered off, pass --yes --allow node-off"));
         }
@@ -631,7 +631,10 @@ impl Change<'_> {
         if matches!(consent, Consent::Flag) {
             return Ok(());
         }
-        for Confirmation { statement, word } in words {
+        for Confirmation {
+            statement, word, ..
+        } in words
+        {
             self.require_word(
                 &format!("{statement}: type {word} to confirm {place}"),
                 &word,

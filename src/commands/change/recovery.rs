@@ -767,6 +767,7 @@ fn old_volume_confirmation(undo: &Plan) -> Option<Confirmation> {
     Some(Confirmation {
         statement,
         word: member.to_string(),
+        is_about_node_off: false,
     })
 }
 

@@ -175,6 +175,7 @@ pub fn cleanup(
         confirmations.push(Confirmation {
             statement: format!("the data on {} {fate}", count(contents.len(), "volume")),
             word: situation.workload.meta.name.clone(),
+            is_about_node_off: false,
         });
     }
 

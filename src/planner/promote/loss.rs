@@ -71,6 +71,7 @@ pub(super) fn announce(
                 "node/{node} is powered off; if only cut off, there are two primaries"
             ),
             word: node.to_string(),
+            is_about_node_off: true,
         });
         if request.is_unattended {
             let requirement = "the node must be off: a primary that still runs accepts writes from \
@@ -90,6 +91,7 @@ pub(super) fn announce(
                  two primaries"
             ),
             word: "stopped".to_owned(),
+            is_about_node_off: true,
         });
         if request.is_unattended {
             objections.push(
@@ -117,6 +119,7 @@ pub(super) fn confirmation(failed: &FailedPrimary) -> Confirmation {
     Confirmation {
         statement: format!("unreplicated data on {} is lost", failed.pod),
         word: failed.pod.to_string(),
+        is_about_node_off: false,
     }
 }
 

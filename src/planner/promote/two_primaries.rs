@@ -110,6 +110,7 @@ impl KeepPrimary {
             confirmations: vec![Confirmation {
                 statement,
                 word: to.to_string(),
+                is_about_node_off: false,
             }],
             ..planning.empty_plan(Goal::Promote {
                 from: None,

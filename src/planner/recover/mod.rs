@@ -272,6 +272,7 @@ fn confirmations(
     let loss = discarded.first().map(|first| Confirmation {
         statement: format!("the data of {} is discarded", names(discarded)),
         word: first.member.to_string(),
+        is_about_node_off: false,
     });
     let mut all: Vec<_> = loss
         .into_iter()
