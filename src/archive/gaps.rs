@@ -111,9 +111,8 @@ pub(super) fn of(snapshot: &Snapshot) -> Vec<Gap> {
     let gap = |attempted| {
         move |(resource, is_lacking): (Resource, bool)| {
             is_lacking.then(|| Gap {
-                resource,
-                why: "not in the file".to_owned(),
                 attempted,
+                ..Gap::failed(resource, "not in the file")
             })
         }
     };

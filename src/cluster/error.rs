@@ -1,5 +1,6 @@
 //! Errors of requests to the cluster.
 
+use crate::model::{Gap, Resource};
 use crate::phrase::{Quote, Text};
 use crate::wire::Status;
 use http::StatusCode;
@@ -130,6 +131,14 @@ impl Cause {
 }
 
 impl ClusterError {
+    /// The gap that this error leaves in a snapshot.
+    pub(crate) fn to_gap(&self, resource: Resource) -> Gap {
+        Gap {
+            is_forbidden: matches!(self, Self::Forbidden { .. }),
+            ..Gap::failed(resource, &self.to_string())
+        }
+    }
+
     /// The message for the user. Unlike `Display`, it keeps suggested commands as values.
     pub fn message(&self) -> Text {
         if let Self::NotFound(message) | Self::Blocked(message) = self {

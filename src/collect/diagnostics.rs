@@ -9,7 +9,7 @@ use super::migration::{read_attachments, read_unreachable_nodes};
 use super::{Collected, Keep, read};
 use crate::analyze::{Criteria, Witness, witnesses};
 use crate::cluster::{Cluster, ClusterError, Filter, Scope};
-use crate::model::{Answer, Autoscaler, ContainerLog, Gap, Resource};
+use crate::model::{Answer, Autoscaler, ContainerLog, Resource};
 use crate::wire;
 
 /// The logs of so many members of a database are read: they usually fail for the same reason.
@@ -147,11 +147,7 @@ async fn read_logs(cluster: &Cluster, witnesses: &[Vec<Witness>], collected: &mu
         match log {
             Ok(log) => collected.snapshot.logs.push(log),
             Err(error) => {
-                collected.snapshot.record_gap(Gap {
-                    resource: Resource::Logs,
-                    why: error.to_string(),
-                    attempted: true,
-                });
+                collected.snapshot.record_gap(error.to_gap(Resource::Logs));
             }
         }
     }

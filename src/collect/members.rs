@@ -11,7 +11,7 @@ use futures_util::stream::{self, StreamExt};
 use itertools::Itertools;
 
 use super::probes::{PendingProbe, SharedTimeout, is_node_down, send_probes};
-use super::{Collected, Probing, ReadRequest, read_recipients, shared_passwords, skipped_gap};
+use super::{Collected, Probing, ReadRequest, read_recipients, shared_passwords};
 use crate::analyze::{Criteria, group_by_links};
 use crate::cluster::{Cluster, ClusterError};
 use crate::engine::{
@@ -172,7 +172,7 @@ async fn read_usage(
 ) -> Snapshot {
     let mut snapshot = Snapshot::default();
     if !request.usage {
-        snapshot.record_gap(skipped_gap(Resource::Usage, "not queried"));
+        snapshot.record_gap(Gap::skipped(Resource::Usage, "not queried"));
         return snapshot;
     }
     let shared_timeout = SharedTimeout::new(KUBELET_TIMEOUT);
@@ -184,15 +184,17 @@ async fn read_usage(
             };
             shared_timeout
                 .wait(KUBELET_TIMEOUT, fetch)
-                .await?
+                .await
+                .map_err(|why| Gap::failed(Resource::Usage, &why))?
                 .map_err(timed_out)
                 .flatten()
-                .map_err(|error| error.to_string())
+                .map_err(|error| error.to_gap(Resource::Usage))
         })
         .buffer_unordered(MAX_CONCURRENT_KUBELETS)
         .collect()
         .await;
     let mut errors = BTreeSet::new();
+    let mut is_forbidden = false;
     for answer in answers {
         match answer {
             Ok(usage) => snapshot.usage.extend(
@@ -200,17 +202,17 @@ async fn read_usage(
                     .into_iter()
                     .filter(|one| request.scope.covers(&one.namespace)),
             ),
-            Err(error) => {
-                errors.insert(error);
+            Err(gap) => {
+                is_forbidden |= gap.is_forbidden;
+                errors.insert(gap.why);
             }
         }
     }
     if !errors.is_empty() {
         let why = errors.into_iter().collect::<Vec<_>>().join("; ");
         snapshot.record_gap(Gap {
-            resource: Resource::Usage,
-            why,
-            attempted: true,
+            is_forbidden,
+            ..Gap::failed(Resource::Usage, &why)
         });
     }
     snapshot

@@ -198,7 +198,7 @@ pub async fn read_cluster(
         Box::pin(read_events(cluster, request, keep, &mut collected)).await?;
         Box::pin(read_pods_in_place_of_missing(cluster, keep, &mut collected)).await?;
     } else {
-        collected.snapshot.record_gap(skipped_gap(
+        collected.snapshot.record_gap(Gap::skipped(
             Resource::Events,
             "not read: no pod or PVC is missing",
         ));
@@ -213,7 +213,7 @@ pub async fn read_cluster(
             Resource::Heartbeats,
             Resource::StrandedPods,
         ];
-        let gap = |resource| skipped_gap(resource, "not read: only needed for a migration");
+        let gap = |resource| Gap::skipped(resource, "not read: only needed for a migration");
         for resource in migration_only {
             collected.snapshot.record_gap(gap(resource));
         }
@@ -540,11 +540,7 @@ impl Collected {
                 | ClusterError::NotFound(_)
                 | ClusterError::NotServed { .. }),
             ) => {
-                self.snapshot.record_gap(Gap {
-                    resource,
-                    why: error.to_string(),
-                    attempted: true,
-                });
+                self.snapshot.record_gap(error.to_gap(resource));
             }
             Err(error) => return Err(error),
         }
@@ -811,12 +807,4 @@ fn missing_pods(snapshot: &Snapshot) -> Vec<(Namespace, PodName)> {
         }
     }
     missing
-}
-
-fn skipped_gap(resource: Resource, why: &str) -> Gap {
-    Gap {
-        resource,
-        why: why.to_owned(),
-        attempted: false,
-    }
 }

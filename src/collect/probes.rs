@@ -9,11 +9,11 @@ use std::time::Duration;
 use futures_util::stream::{self, StreamExt};
 use tokio::time::Instant;
 
-use super::{Probing, ReadRequest, skipped_gap};
+use super::{Probing, ReadRequest};
 use crate::cluster::Cluster;
 use crate::engine::{ClusterProbe, Engine};
 use crate::model::{
-    Answer, ContainerName, Obstacle, Pod, Probe, ProbeOutput, Resource, Script, Snapshot, Uid,
+    Answer, ContainerName, Gap, Obstacle, Pod, Probe, ProbeOutput, Resource, Script, Snapshot, Uid,
     Workload,
 };
 
@@ -154,7 +154,7 @@ pub(super) async fn send_probes(
     let timeout = match &request.probe {
         Probing::Within(timeout) | Probing::Repeatedly(timeout) => *timeout,
         Probing::No(why) => {
-            snapshot.record_gap(skipped_gap(Resource::Probes, why));
+            snapshot.record_gap(Gap::skipped(Resource::Probes, why));
             return snapshot;
         }
     };

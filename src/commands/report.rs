@@ -137,12 +137,8 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     objects.retain(|object| is_related(object, &snapshot, &scope));
     let contents = describe_contents(&objects, snapshot.probes.len());
     if snapshot.has_read(Resource::Attachments) {
-        let why = "the snapshot has only those of its volumes".to_owned();
-        snapshot.record_gap(Gap {
-            resource: Resource::Attachments,
-            why,
-            attempted: false,
-        });
+        let why = "the snapshot has only those of its volumes";
+        snapshot.record_gap(Gap::skipped(Resource::Attachments, why));
     }
 
     let text = archive::write(&snapshot, objects).map_err(|error| {

@@ -722,16 +722,12 @@ pub async fn read_unfinished(
         let found = match journals.runs().await {
             Ok(found) => found,
             Err(error) => {
-                let why = if let JournalError::Cluster(cause) = &error {
-                    cause.to_string()
+                let gap = if let JournalError::Cluster(cause) = &error {
+                    cause.to_gap(Resource::Runs)
                 } else {
-                    error.to_string()
+                    Gap::failed(Resource::Runs, &error.to_string())
                 };
-                snapshot.record_gap(Gap {
-                    resource: Resource::Runs,
-                    why,
-                    attempted: true,
-                });
+                snapshot.record_gap(gap);
                 snapshot
                     .unread_journals
                     .push(journals.workload.namespace.clone());

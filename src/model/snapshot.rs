@@ -623,11 +623,31 @@ pub struct Gap {
     /// Whether reading it was attempted. If not, it is unknown, but there is no error to report.
     #[serde(rename = "asked")]
     pub attempted: bool,
+    /// Whether the user lacks the permission to read it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_forbidden: bool,
 }
 
 impl Gap {
-    /// Whether the user lacks a permission that no role in a namespace can grant. A report stores
-    /// only the text of the reason.
+    /// A resource that was deliberately not requested.
+    pub fn skipped(resource: Resource, why: &str) -> Self {
+        Self {
+            attempted: false,
+            ..Self::failed(resource, why)
+        }
+    }
+
+    /// A resource that could not be read, for another reason than a missing permission.
+    pub fn failed(resource: Resource, why: &str) -> Self {
+        Self {
+            resource,
+            why: why.to_owned(),
+            attempted: true,
+            is_forbidden: false,
+        }
+    }
+
+    /// Whether the user lacks a permission that no role in a namespace can grant.
     pub fn needs_cluster_role(&self) -> bool {
         let is_outside_namespace = matches!(
             self.resource,
@@ -640,7 +660,7 @@ impl Gap {
                 | Resource::Heartbeats
                 | Resource::StrandedPods
         );
-        is_outside_namespace && self.why.starts_with("forbidden")
+        is_outside_namespace && self.is_forbidden
     }
 }
 

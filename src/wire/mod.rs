@@ -191,11 +191,7 @@ fn store<T: Object>(
 ) -> Result<(), Malformed> {
     let missing = |error: &Malformed| {
         let why = format!("the list has an invalid object: {error}");
-        snapshot.record_gap(Gap {
-            resource: T::RESOURCE,
-            why,
-            attempted: true,
-        });
+        snapshot.record_gap(Gap::failed(T::RESOURCE, &why));
     };
     object
         .inspect_err(missing)

@@ -63,7 +63,14 @@ impl Case {
         items.retain(|item| {
             item["kind"] == "SnapshotInfo" || item["metadata"]["namespace"].is_string()
         });
-        let gap = |resource| json!({"resource": resource, "why": "forbidden", "asked": true});
+        let gap = |resource| {
+            json!({
+                "resource": resource,
+                "why": "forbidden",
+                "asked": true,
+                "isForbidden": true,
+            })
+        };
         items[0]["gaps"] = ["nodes", "volumes", "classes", "attachments", "usage"]
             .map(gap)
             .into();

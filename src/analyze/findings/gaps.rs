@@ -31,14 +31,14 @@ pub(crate) fn find(context: &SetContext<'_>, recognised: &Recognised, findings: 
         }
     }
     for (why, nouns, unchecked) in reasons {
-        // Few users get the permission for it, because that allows much more.
-        let way_out = if why.contains("nodes/proxy") {
+        let gaps = || context.index.gaps().iter().filter(|gap| gap.why == why);
+        // Few users get the permission for nodes/proxy, because it allows much more.
+        let way_out = if gaps().all(|gap| gap.resource == Resource::Usage && gap.is_forbidden) {
             "; --no-usage does without it"
         } else {
             ""
         };
-        let mut gaps = context.index.gaps().iter().filter(|gap| gap.why == why);
-        let is_outside_namespace = gaps.all(Gap::needs_cluster_role);
+        let is_outside_namespace = gaps().all(Gap::needs_cluster_role);
         findings.push(
             Finding::sentence(
                 Severity::Note,

@@ -305,9 +305,8 @@ pub(crate) fn next(finding: &MergedFinding) -> Option<String> {
 
 pub(crate) fn gap(resource: Resource, why: &str) -> Gap {
     Gap {
-        resource,
-        why: why.to_owned(),
-        attempted: true,
+        is_forbidden: why.starts_with("forbidden"),
+        ..Gap::failed(resource, why)
     }
 }
 

@@ -357,11 +357,7 @@ impl<'a> StatusView<'a> {
         }
         let mut partial = snapshot.clone();
         for resource in [Resource::Usage, Resource::Probes] {
-            partial.record_gap(Gap {
-                resource,
-                why: "query in progress".to_owned(),
-                attempted: false,
-            });
+            partial.record_gap(Gap::skipped(resource, "query in progress"));
         }
         Ok(Some(self.render(&partial, &self.context.ui.screen())?.0))
     }

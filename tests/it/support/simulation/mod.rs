@@ -207,11 +207,7 @@ impl ExecutionTarget for FakeCluster {
         let mut snapshot = self.world.borrow().snapshot(reads);
         if self.hides_pods.get() {
             snapshot.pods.clear();
-            snapshot.record_gap(Gap {
-                resource: Resource::Pods,
-                why: "no response".to_owned(),
-                attempted: true,
-            });
+            snapshot.record_gap(Gap::failed(Resource::Pods, "no response"));
         }
         self.tick();
         Ok(snapshot)
