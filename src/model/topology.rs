@@ -290,6 +290,9 @@ pub struct Member {
     pub has_foreign_source: bool,
     /// The engine's name of its replication state: "streaming", "in archive recovery".
     pub replication: Option<String>,
+    /// Whether `replication` also quotes an error of the server.
+    #[serde(skip)]
+    pub has_replication_error: bool,
     /// Whether replay is paused.
     pub replay_paused: bool,
     /// Whether it is a delayed replica that connects to the primary, and follows its timeline, only
@@ -370,6 +373,7 @@ impl Member {
             source: None,
             has_foreign_source: false,
             replication: None,
+            has_replication_error: false,
             replay_paused: false,
             awaits_delay: false,
             incomplete: None,

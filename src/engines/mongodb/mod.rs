@@ -499,6 +499,7 @@ fn member(pod: &Pod, answer: &Result<Answer, String>, newest: Option<OplogPositi
         lag: (role == Role::Replica).then(|| lag(answer, newest)),
         receiving: (role == Role::Replica)
             .then(|| receiving.map_or_else(|why| Known::unknown(why.as_str()), Known::Value)),
+        has_replication_error: is_cut_off && heartbeat_error.is_some(),
         replication: heartbeat_error
             .filter(|_| is_cut_off)
             .map(|error| format!("heartbeat: {}", answer::quoted(error))),

@@ -152,13 +152,20 @@ impl Channel {
             ("No", _) => "receiver stopped".to_owned(),
             (other, _) => one_line(other).to_lowercase(),
         };
-        let error = if self.is_receiving() {
-            &self.applier_error
+        match self.error() {
+            Some(error) => format!("{state}: {error}"),
+            None => state,
+        }
+    }
+
+    /// The error of the first thread that does not run.
+    pub(super) fn error(&self) -> Option<&str> {
+        if !self.is_receiving() {
+            self.receiver_error.as_deref()
+        } else if !self.is_applying() {
+            self.applier_error.as_deref()
         } else {
-            &self.receiver_error
-        };
-        error
-            .as_ref()
-            .map_or(state.clone(), |error| format!("{state}: {error}"))
+            None
+        }
     }
 }

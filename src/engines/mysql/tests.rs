@@ -145,6 +145,7 @@ fn a_disconnected_replica_has_no_lag_value_but_a_reason() {
             (Known::Value(Role::Replica), Some(Known::Value(false)))
         );
         assert_eq!(cut.lag, Some(no_lag("disconnected")), "{folder}");
+        assert!(cut.has_replication_error, "{folder}");
         let state = cut.replication.as_deref().unwrap();
         assert!(
             state.starts_with("connecting: error 1045: ") && state.contains("Access denied"),

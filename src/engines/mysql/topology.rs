@@ -139,6 +139,7 @@ fn member(
         member.source = Some(channel.host.clone());
         member.lag = Some(lag(probed_pods, server, channel, primary));
         member.replication = Some(channel.state());
+        member.has_replication_error = channel.error().is_some();
         // An applier that stopped without an error was stopped by an administrator.
         member.replay_paused = !channel.is_applying() && channel.applier_error.is_none();
         member.incomplete = if channel.applier_error.is_some() && !channel.is_applying() {

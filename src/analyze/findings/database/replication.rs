@@ -421,17 +421,12 @@ impl ReplicationCheck<'_, '_> {
                 .or_else(|| self.check_source_name(member)),
         );
         if is_disconnected(member) && may_have_primary && !has_diverged && !member.awaits_delay {
-            // An error of the server, with its own colon, is too long for the headline.
-            let error = member
-                .replication
-                .as_ref()
-                .filter(|state| state.contains(": "));
-            let state = member
-                .replication
-                .as_ref()
-                .filter(|_| error.is_none())
-                .map(|state| format!(" ({state})"))
-                .unwrap_or_default();
+            let (state, error) = match &member.replication {
+                // An error of the server is too long for the headline.
+                Some(error) if member.has_replication_error => (String::new(), Some(error)),
+                Some(state) => (format!(" ({state})"), None),
+                None => (String::new(), None),
+            };
             let finding = Finding::new(
                 Severity::Warning,
                 Code::ReplicaDisconnected,
