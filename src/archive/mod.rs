@@ -16,7 +16,7 @@ use serde_json::Value;
 use crate::model::{
     Answer, ContainerLog, EarlierImage, Gap, Obstacle, ProbeOutput, Snapshot, VolumeUsage,
 };
-use crate::phrase::Quote;
+use crate::phrase::{Flags, Quote};
 use crate::view::json;
 pub use manifests::{Documents, read_manifests};
 pub use read::{ArchiveError, Contents, read, read_with_specs};
@@ -79,5 +79,6 @@ pub(crate) fn write(snapshot: &Snapshot, objects: Vec<Value>) -> Result<String, 
     info["kind"] = INFO.into();
     info["metadata"] = serde_json::json!({"name": "info"});
     let items: Vec<Value> = std::iter::once(info).chain(objects).collect();
-    json::document(&serde_json::json!({"apiVersion": "v1", "kind": "List", "items": items}))
+    let list = serde_json::json!({"apiVersion": "v1", "kind": "List", "items": items});
+    json::document(&list, &Flags::NONE)
 }

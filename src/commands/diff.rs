@@ -15,7 +15,7 @@ use crate::model::{Manifests, Namespace, Resource, SetSpecs, Snapshot};
 use crate::phrase::{few, text};
 use crate::ui::Written;
 use crate::view::diff::DiffList;
-use crate::view::{self, AddFlags, json};
+use crate::view::{self, json};
 use crate::{journal, wire};
 
 /// Without these, an object that is not found may exist.
@@ -101,7 +101,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     };
 
     let diffs = compared.diffs(&args.manifests, criteria);
-    print(diffs.clone(), args.output, context)?;
+    print(&diffs, args.output, context)?;
     explain_gaps(&compared, context);
     if diffs.iter().any(|set| set.problems().next().is_some()) {
         return Err(Failure::silent(FailureKind::Findings));
@@ -221,21 +221,16 @@ fn select(snapshot: &mut Snapshot, manifests: &Manifests) -> Result<Vec<String>,
     Ok(others.into_iter().map(|set| set.meta.name).collect())
 }
 
-fn print(
-    mut diffs: Vec<SetDiff>,
-    output: Option<Output>,
-    context: &Context,
-) -> Result<(), Failure> {
+fn print(diffs: &[SetDiff], output: Option<Output>, context: &Context) -> Result<(), Failure> {
     let text = if let Some(format) = output {
-        diffs.add_flags(context.ui.flags());
-        let list = DiffList::new(&diffs);
+        let list = DiffList::new(diffs);
         let document = match format {
-            Output::Json => json::document(&list),
-            Output::Yaml => json::yaml_document(&list),
+            Output::Json => json::document(&list, context.ui.flags()),
+            Output::Yaml => json::yaml_document(&list, context.ui.flags()),
         };
         document.map_err(|error| Failure::new(FailureKind::Unexpected, error.to_string()))?
     } else {
-        view::diff::diffs(&diffs, &context.ui.screen())
+        view::diff::diffs(diffs, &context.ui.screen())
     };
     let (Written::All | Written::ReaderGone) = context.ui.print(&text)?;
     Ok(())

@@ -534,8 +534,8 @@ async fn print_run_list(
             .map(|stored| (stored.workload.clone(), history_line(stored))),
     );
     let text = match format {
-        HistoryFormat::Json => json::document(&list),
-        HistoryFormat::Yaml => json::yaml_document(&list),
+        HistoryFormat::Json => json::document(&list, context.ui.flags()),
+        HistoryFormat::Yaml => json::yaml_document(&list, context.ui.flags()),
     };
     let text = text.map_err(|error| Failure::new(FailureKind::Unexpected, error.to_string()))?;
     let (Written::All | Written::ReaderGone) = context.ui.print(&text)?;

@@ -22,8 +22,6 @@ const RETARGET: &str = r#"patch service {} -p '{"spec":{"ports":[{"port":{},"tar
 pub struct Command {
     /// Each runs only if the one before has succeeded.
     pub calls: Vec<Call>,
-    /// The flags with which it is serialized.
-    pub flags: Flags,
 }
 
 /// One call of kubectl.
@@ -265,10 +263,7 @@ impl Command {
 
 impl From<Call> for Command {
     fn from(call: Call) -> Self {
-        Self {
-            calls: vec![call],
-            flags: Flags::default(),
-        }
+        Self { calls: vec![call] }
     }
 }
 
@@ -280,7 +275,6 @@ impl FromIterator<Self> for Command {
                 .into_iter()
                 .flat_map(|command| command.calls)
                 .collect(),
-            flags: Flags::default(),
         }
     }
 }
@@ -288,13 +282,14 @@ impl FromIterator<Self> for Command {
 #[cfg(test)]
 impl Display for Command {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(&self.line().render(&self.flags))
+        f.write_str(&self.line().render(&Flags::NONE))
     }
 }
 
 impl Serialize for Command {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(&self.line().render(&self.flags))
+        let flags = Flags::of_document().unwrap_or_default();
+        serializer.serialize_str(&self.line().render(&flags))
     }
 }
 

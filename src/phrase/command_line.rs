@@ -1,5 +1,6 @@
 //! Commands for the user to copy.
 
+use std::cell::RefCell;
 use std::fmt::Display;
 
 use itertools::Itertools;
@@ -15,6 +16,11 @@ pub struct Flags {
     connection: String,
     /// For the calls of this plugin only.
     plugin: String,
+}
+
+thread_local! {
+    /// Set only during [`Flags::apply_to_document`].
+    static DOCUMENT_FLAGS: RefCell<Option<Flags>> = const { RefCell::new(None) };
 }
 
 impl Flags {
@@ -37,6 +43,22 @@ impl Flags {
             None => String::new(),
         };
         Self { connection, plugin }
+    }
+
+    /// Runs `serialize`, during which suggested commands are serialized with these flags.
+    ///
+    /// `Serialize` takes no argument for them. They cannot be added to the finished document
+    /// either: there, a part of somebody's manifest could look like a command of ours.
+    pub(crate) fn apply_to_document<T>(&self, serialize: impl FnOnce() -> T) -> T {
+        let outer = DOCUMENT_FLAGS.replace(Some(self.clone()));
+        let document = serialize();
+        DOCUMENT_FLAGS.set(outer);
+        document
+    }
+
+    /// The flags of the document that is being serialized for the user; `None` for a journal.
+    pub(crate) fn of_document() -> Option<Self> {
+        DOCUMENT_FLAGS.with_borrow(Clone::clone)
     }
 }
 

@@ -170,7 +170,7 @@ impl ToText for CommandLine {
     }
 }
 
-/// A text in a journal: a plain string, unless it has a command.
+/// A serialized text: a plain string, unless it has a command and is written to a journal.
 #[derive(Serialize, Deserialize)]
 #[serde(untagged)]
 enum Stored {
@@ -180,6 +180,9 @@ enum Stored {
 
 impl From<Text> for Stored {
     fn from(text: Text) -> Self {
+        if let Some(flags) = Flags::of_document() {
+            return Self::Prose(text.render(&flags));
+        }
         match text.pieces[..] {
             [] | [Piece::Prose(_)] => Self::Prose(text.without_flags()),
             _ => Self::Pieces(text.pieces),

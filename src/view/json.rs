@@ -8,6 +8,7 @@ use serde::Serialize;
 use super::text;
 use crate::analyze::facts::outside::DeploymentReport;
 use crate::analyze::report::Report;
+use crate::phrase::Flags;
 
 /// Version of the output format. Changes when a field is removed or changes its meaning.
 pub const API_VERSION: &str = "kubectl-stateful.io/v1";
@@ -80,13 +81,15 @@ pub fn json(
     reports: &[Report],
     deployments: &[DeploymentReport],
     taken_at: Timestamp,
+    flags: &Flags,
 ) -> Result<String, Error> {
-    document(&StatusList::new(reports, deployments, taken_at))
+    document(&StatusList::new(reports, deployments, taken_at), flags)
 }
 
-/// Writes a value as one JSON document that is safe for terminals.
-pub fn document(value: &impl Serialize) -> Result<String, Error> {
-    Ok(escaped(&serde_json::to_string_pretty(value)?) + "\n")
+/// Writes a value as one JSON document that is safe for terminals. Its commands get `flags`.
+pub fn document(value: &impl Serialize, flags: &Flags) -> Result<String, Error> {
+    let json = flags.apply_to_document(|| serde_json::to_string_pretty(value))?;
+    Ok(escaped(&json) + "\n")
 }
 
 /// Escapes the characters that JSON allows in strings, but that could control a terminal or hide in
@@ -115,17 +118,19 @@ pub fn yaml(
     reports: &[Report],
     deployments: &[DeploymentReport],
     taken_at: Timestamp,
+    flags: &Flags,
 ) -> Result<String, Error> {
-    yaml_document(&StatusList::new(reports, deployments, taken_at))
+    yaml_document(&StatusList::new(reports, deployments, taken_at), flags)
 }
 
-/// Writes a value as one YAML document that is safe for terminals.
-pub fn yaml_document(value: &impl Serialize) -> Result<String, Error> {
+/// Writes a value as one YAML document that is safe for terminals. Its commands get `flags`.
+pub fn yaml_document(value: &impl Serialize, flags: &Flags) -> Result<String, Error> {
     // Converted to JSON values first, because YAML would write enums as tags.
-    let yaml = serde_saphyr::to_string(&serde_json::to_value(value)?)?;
+    let json = flags.apply_to_document(|| serde_json::to_value(value))?;
+    let yaml = serde_saphyr::to_string(&json)?;
     // Unquoted YAML strings have no escapes. JSON is valid YAML and can escape everything.
     if yaml.contains(needs_escape) {
-        document(value)
+        document(value, flags)
     } else {
         Ok(yaml)
     }
@@ -148,8 +153,33 @@ pub fn names(reports: &[Report]) -> String {
 #[cfg(test)]
 mod tests {
     use schemars::generate::SchemaSettings;
+    use serde_json::{Value, json};
 
     use super::*;
+    use crate::model::{Call, Command};
+    use crate::phrase::kubectl;
+
+    #[test]
+    fn our_commands_get_the_flags_but_no_data_that_looks_like_them() {
+        let line = kubectl("uncordon a", &[]);
+        let hint = crate::phrase::text!("run {}", line);
+        let stored = json!(hint);
+        let prose = "run `kubectl uncordon a`";
+        let value = (Command::from(Call::Line(line)), &hint, &stored, prose);
+
+        let flags = Flags::new([("--context", "prod")], None);
+        let expected = json!([
+            "kubectl uncordon a --context prod",
+            "run `kubectl uncordon a --context prod`",
+            stored,
+            prose,
+        ]);
+        for written in [document(&value, &flags), yaml_document(&value, &flags)] {
+            let read: Value = serde_saphyr::from_str(&written.unwrap()).unwrap();
+            assert_eq!(read, expected);
+        }
+        assert_eq!(json!(hint), stored, "a later journal gets no flags");
+    }
 
     fn assert_published<T: schemars::JsonSchema>(name: &str) {
         let schema = SchemaSettings::draft2020_12()
@@ -158,7 +188,7 @@ mod tests {
             .into_root_schema_for::<T>();
         let (path, schema) = (
             format!("{}/docs/{name}.schema.json", env!("CARGO_MANIFEST_DIR")),
-            document(&schema).unwrap(),
+            document(&schema, &Flags::NONE).unwrap(),
         );
         if std::env::var_os("UPDATE_SCHEMA").is_some() {
             std::fs::write(&path, &schema).unwrap();

@@ -15,7 +15,6 @@ pub mod diff;
 mod difference;
 pub mod drain;
 pub mod event;
-mod flags;
 pub mod foreign;
 pub mod history;
 pub mod json;
@@ -32,8 +31,6 @@ pub mod status;
 pub(crate) mod style;
 mod table;
 pub mod text;
-
-pub use flags::AddFlags;
 
 use crate::phrase::Flags;
 

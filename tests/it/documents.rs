@@ -2,6 +2,7 @@
 
 use jiff::Timestamp;
 use kubectl_stateful::analyze::report::Report;
+use kubectl_stateful::phrase::Flags;
 use kubectl_stateful::view::json;
 
 use crate::support::reports;
@@ -12,9 +13,9 @@ fn json_and_yaml_are_equivalent() {
     for report in reports::all() {
         let reports = [report];
         let from_json: serde_json::Value =
-            serde_json::from_str(&json::json(&reports, &[], now).unwrap()).unwrap();
+            serde_json::from_str(&json::json(&reports, &[], now, &Flags::NONE).unwrap()).unwrap();
         let from_yaml: serde_json::Value =
-            serde_saphyr::from_str(&json::yaml(&reports, &[], now).unwrap()).unwrap();
+            serde_saphyr::from_str(&json::yaml(&reports, &[], now, &Flags::NONE).unwrap()).unwrap();
         assert_eq!(from_json, from_yaml);
         assert_eq!(from_json["takenAt"], "2026-05-12T03:00:00Z");
         assert_eq!(
@@ -27,7 +28,7 @@ fn json_and_yaml_are_equivalent() {
 #[test]
 fn json_keeps_control_characters_escaped() {
     let now = Timestamp::UNIX_EPOCH;
-    let text = json::json(&[reports::hostile()], &[], now).unwrap();
+    let text = json::json(&[reports::hostile()], &[], now, &Flags::NONE).unwrap();
     assert!(text.chars().all(|c| c == '\n' || c >= ' '));
     let read: serde_json::Value = serde_json::from_str(&text).unwrap();
     assert_eq!(
@@ -42,7 +43,8 @@ fn a_statefulset_as_yaml() {
         rows: Vec::new(),
         ..reports::healthy()
     };
-    insta::assert_snapshot!(json::yaml(&[report], &[], Timestamp::UNIX_EPOCH).unwrap(), @r#"
+    let yaml = json::yaml(&[report], &[], Timestamp::UNIX_EPOCH, &Flags::NONE).unwrap();
+    insta::assert_snapshot!(yaml, @r#"
     apiVersion: kubectl-stateful.io/v1
     items:
     - findings: []
@@ -107,7 +109,13 @@ fn a_statefulset_as_yaml() {
 
 #[test]
 fn a_row_as_yaml() {
-    let yaml = json::yaml(&[reports::healthy()], &[], Timestamp::UNIX_EPOCH).unwrap();
+    let yaml = json::yaml(
+        &[reports::healthy()],
+        &[],
+        Timestamp::UNIX_EPOCH,
+        &Flags::NONE,
+    )
+    .unwrap();
     let row = &yaml[yaml.rfind("claims:").unwrap()..];
     insta::assert_snapshot!(row, @r#"
     claims:

@@ -53,7 +53,7 @@ fn status(file: &Value) -> Status {
         colour: false,
         ..Screen::PLAIN
     };
-    let json = view::json::json(&reports, &[], now).unwrap();
+    let json = view::json::json(&reports, &[], now, &Flags::NONE).unwrap();
     let outputs = [
         contents.problems.join("\n"),
         view::status::render(&reports, wide, &screen),

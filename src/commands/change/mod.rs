@@ -46,7 +46,7 @@ use crate::plan::{
     Timeout, WorkloadRef,
 };
 use crate::ui::{Progress, Written};
-use crate::view::{AddFlags, Screen, json, plan};
+use crate::view::{Screen, json, plan};
 use crate::{phrase, planner};
 
 /// The most reasons in one sentence. A forged journal can cause any number of them.
@@ -489,15 +489,14 @@ impl Change<'_> {
 
     fn print_dry_run(
         &self,
-        shown: &(impl serde::Serialize + AddFlags + Clone),
+        shown: &impl serde::Serialize,
         draw: impl Fn(&Screen) -> String,
     ) -> Result<(), Failure> {
-        let mut document = shown.clone();
-        document.add_flags(self.context.ui.flags());
+        let flags = self.context.ui.flags();
         let text = match self.args.output {
             None | Some(Format::Wide) => draw(&self.context.ui.screen()),
-            Some(Format::Json) => json::document(&document).map_err(unexpected)?,
-            Some(Format::Yaml) => json::yaml_document(&document).map_err(unexpected)?,
+            Some(Format::Json) => json::document(shown, flags).map_err(unexpected)?,
+            Some(Format::Yaml) => json::yaml_document(shown, flags).map_err(unexpected)?,
         };
         let (Written::All | Written::ReaderGone) = self.context.ui.print(&text)?;
         self.context.records.has_printed_plan.set(true);

@@ -28,7 +28,7 @@ impl Change<'_> {
     /// Shows any outline with these plans, and asks for confirmation; `None` in a dry run.
     pub(in crate::commands) fn confirm_runs(
         &self,
-        outline: &(impl serde::Serialize + view::AddFlags + Clone),
+        outline: &impl serde::Serialize,
         plans: &[&Plan],
         draw: impl Fn(Detail, &view::Screen) -> String,
         question: &str,

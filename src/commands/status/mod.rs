@@ -31,7 +31,7 @@ use crate::planner::Situation;
 use crate::planner::drain::{Drain, departures};
 use crate::ui::{Progress, Written};
 use crate::view::list::{self, Line, Namespaces};
-use crate::view::{AddFlags, Layout, Screen, Width, json, status};
+use crate::view::{Layout, Screen, Width, json, status};
 use crate::{advise, archive, journal, view};
 use clap::ValueEnum;
 
@@ -595,14 +595,15 @@ impl<'a> StatusView<'a> {
             );
             reports.append(&mut sets);
         }
-        reports.add_flags(&screen.flags);
         let deployments = self.deployed_databases(snapshot);
         let text = match self.args.output {
             Some(Output::Json) => {
-                json::json(&reports, &deployments, snapshot.taken_at).map_err(unexpected)?
+                json::json(&reports, &deployments, snapshot.taken_at, &screen.flags)
+                    .map_err(unexpected)?
             }
             Some(Output::Yaml) => {
-                json::yaml(&reports, &deployments, snapshot.taken_at).map_err(unexpected)?
+                json::yaml(&reports, &deployments, snapshot.taken_at, &screen.flags)
+                    .map_err(unexpected)?
             }
             Some(Output::Prometheus) => {
                 view::prometheus::metrics(&reports, &deployments, snapshot.taken_at)

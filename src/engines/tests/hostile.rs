@@ -235,8 +235,8 @@ fn render_all(scene: &Scene, outputs: &[ProbeOutput]) -> Vec<String> {
         view::status::render(&reports, Layout::default(), &narrow),
         view::status::render(&reports, wide, &unlimited),
         view::list::render(&[line], Namespaces::Shown, Layout::default(), &narrow),
-        json::json(&reports, &[], now()).expect("JSON"),
-        json::yaml(&reports, &[], now()).expect("YAML"),
+        json::json(&reports, &[], now(), &narrow.flags).expect("JSON"),
+        json::yaml(&reports, &[], now(), &narrow.flags).expect("YAML"),
     ];
     let situation = Situation::new(
         &snapshot,
@@ -249,7 +249,7 @@ fn render_all(scene: &Scene, outputs: &[ProbeOutput]) -> Vec<String> {
         match plan {
             Ok(plan) => {
                 rendered.push(view::plan::plan(&plan, view::plan::Detail::Checks, &narrow));
-                rendered.push(json::document(&plan).expect("JSON"));
+                rendered.push(json::document(&plan, &narrow.flags).expect("JSON"));
                 let checks = plan
                     .steps()
                     .flat_map(|step| step.requires.iter().chain(&step.ensures));
