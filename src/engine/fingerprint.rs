@@ -24,7 +24,7 @@ const OTHER_SYSTEMS: &[&str] = &[
 
 /// Whether the ports of a container are no evidence of an engine, because its image or name is that
 /// of another system.
-pub(crate) fn is_other_system(container: &ContainerSpec) -> bool {
+fn is_other_system(container: &ContainerSpec) -> bool {
     let (image, name) = (
         split_name(container.image_base()),
         split_name(container.name.as_str()),
@@ -104,13 +104,13 @@ pub(crate) trait Recognition: Sync {
 pub(crate) struct Fingerprint {
     /// Labels: the key, and the value if the key alone is ambiguous.
     pub(crate) labels: &'static [(&'static str, Option<&'static str>)],
-    /// Words in the image name of a server.
+    /// Words in the image name of a server, or whole names.
     pub(crate) images: &'static [&'static str],
     /// Words in the image or container name of tools around a server: exporters, operators.
     pub(crate) sidecars: &'static [&'static str],
-    /// Pairs of ports that only a server declares together. Each port alone is ambiguous.
-    pub(crate) ports: &'static [[u16; 2]],
-    /// Environment variables that only a server has.
+    /// Groups of ports that only a server declares together. Most ports are ambiguous alone.
+    pub(crate) ports: &'static [&'static [u16]],
+    /// Environment variables that only a server has. A final `*` matches any suffix.
     pub(crate) variables: &'static [&'static str],
 }
 
@@ -184,9 +184,11 @@ impl Fingerprint {
     };
 
     fn has_image(&self, container: &ContainerSpec) -> bool {
-        split_name(container.image_base())
-            .iter()
-            .any(|word| self.images.contains(&word.as_str()))
+        let image = container.image_base();
+        self.images.contains(&image)
+            || split_name(image)
+                .iter()
+                .any(|word| self.images.contains(&word.as_str()))
     }
 
     fn is_sidecar(&self, container: &ContainerSpec) -> bool {
@@ -200,11 +202,11 @@ impl Fingerprint {
             .any(|word| self.sidecars.contains(&word.as_str()))
     }
 
-    fn declared_ports(&self, container: &ContainerSpec) -> Option<[u16; 2]> {
+    fn declared_ports(&self, container: &ContainerSpec) -> Option<&'static [u16]> {
         self.ports
             .iter()
             .copied()
-            .find(|both| both.iter().all(|port| container.ports.contains(port)))
+            .find(|group| group.iter().all(|port| container.ports.contains(port)))
     }
 
     fn variable<'c>(&self, container: &'c ContainerSpec) -> Option<&'c str> {
@@ -212,7 +214,16 @@ impl Fingerprint {
             .env_names
             .iter()
             .map(String::as_str)
-            .find(|name| self.variables.contains(name))
+            .find(|name| self.is_server_variable(name))
+    }
+
+    fn is_server_variable(&self, name: &str) -> bool {
+        self.variables
+            .iter()
+            .any(|pattern| match pattern.strip_suffix('*') {
+                Some(prefix) => name.starts_with(prefix),
+                None => name == *pattern,
+            })
     }
 }
 

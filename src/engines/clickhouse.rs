@@ -27,7 +27,7 @@ const FINGERPRINT: Fingerprint = Fingerprint {
     sidecars: &[
         "keeper", "operator", "exporter", "backup", "metrics", "client", "init", "log",
     ],
-    ports: &[[8123, 9000], [8123, 9009]],
+    ports: &[&[8123, 9000], &[8123, 9009]],
     variables: &["CLICKHOUSE_DB", "CLICKHOUSE_USER", "CLICKHOUSE_ADMIN_USER"],
 };
 

@@ -33,7 +33,7 @@ const FINGERPRINT: Fingerprint = Fingerprint {
         "bucket",
         "provisioning",
     ],
-    ports: &[[9000, 9001]],
+    ports: &[&[9000, 9001]],
     variables: &["MINIO_ROOT_USER", "MINIO_ROOT_PASSWORD", "MINIO_VOLUMES"],
 };
 

@@ -38,7 +38,7 @@ const FINGERPRINT: Fingerprint = Fingerprint {
         "k8s", "agent", "injector", "csi", "operator", "secrets", "exporter", "unsealer", "ui",
         "init", "backup",
     ],
-    ports: &[[8200, 8201]],
+    ports: &[&[8200, 8201]],
     variables: &["VAULT_K8S_POD_NAME", "BAO_K8S_POD_NAME"],
 };
 

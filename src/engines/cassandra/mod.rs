@@ -53,7 +53,7 @@ const FINGERPRINT: Fingerprint = Fingerprint {
         "proxy",
         "stargate",
     ],
-    ports: &[[9042, 7000], [9042, 7001], [9042, 7199]],
+    ports: &[&[9042, 7000], &[9042, 7001], &[9042, 7199]],
     variables: &[
         "CASSANDRA_SEEDS",
         "CASSANDRA_ENDPOINT_SNITCH",

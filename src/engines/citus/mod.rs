@@ -197,7 +197,7 @@ impl Recognition for Characteristics {
     }
 
     fn container(&self, pod: &Pod) -> Option<ContainerName> {
-        postgres::container(pod)
+        postgres::FINGERPRINT.container(pod)
     }
 }
 

@@ -39,7 +39,7 @@ const FINGERPRINT: Fingerprint = Fingerprint {
     sidecars: &[
         "exporter", "operator", "init", "client", "signer", "certs", "backup",
     ],
-    ports: &[[26257, 8080]],
+    ports: &[&[26257, 8080]],
     variables: &["COCKROACH_CHANNEL", "COCKROACH_CERTS_DIR"],
 };
 

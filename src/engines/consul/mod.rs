@@ -40,7 +40,7 @@ const FINGERPRINT: Fingerprint = Fingerprint {
         "init",
         "vault",
     ],
-    ports: &[[8300, 8301], [8300, 8500]],
+    ports: &[&[8300, 8301], &[8300, 8500]],
     variables: &[],
 };
 

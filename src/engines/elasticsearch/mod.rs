@@ -46,7 +46,7 @@ const FINGERPRINT: Fingerprint = Fingerprint {
         "metricbeat",
         "filebeat",
     ],
-    ports: &[[9200, 9300]],
+    ports: &[&[9200, 9300]],
     variables: &[
         "discovery.seed_hosts",
         "cluster.initial_master_nodes",

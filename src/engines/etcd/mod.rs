@@ -34,7 +34,7 @@ const FINGERPRINT: Fingerprint = Fingerprint {
         "exporter", "metrics", "operator", "backup", "restore", "defrag", "snapshot", "browser",
         "keeper", "proxy", "gateway", "init", "druid", "ui", "client",
     ],
-    ports: &[[2379, 2380]],
+    ports: &[&[2379, 2380]],
     variables: &[
         "ETCD_INITIAL_CLUSTER",
         "ETCD_INITIAL_CLUSTER_TOKEN",

@@ -39,7 +39,7 @@ const FINGERPRINT: Fingerprint = Fingerprint {
         "mirror",
         "provisioning",
     ],
-    ports: &[[9092, 9093]],
+    ports: &[&[9092, 9093]],
     variables: &[
         "KAFKA_NODE_ID",
         "KAFKA_PROCESS_ROLES",

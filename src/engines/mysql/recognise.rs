@@ -45,7 +45,7 @@ pub(super) const MYSQL: Fingerprint = Fingerprint {
     ],
     images: &["mysql", "percona"],
     sidecars: SIDECAR_WORDS,
-    ports: &[[3306, 33060], [3306, 33061]],
+    ports: &[&[3306, 33060], &[3306, 33061]],
     variables: &[
         "MYSQL_ROOT_PASSWORD",
         "MYSQL_ROOT_PASSWORD_FILE",
@@ -62,7 +62,7 @@ pub(super) const MARIADB: Fingerprint = Fingerprint {
     ],
     images: &["mariadb"],
     sidecars: SIDECAR_WORDS,
-    ports: &[[3306, 4567]],
+    ports: &[&[3306, 4567]],
     variables: &[
         "MARIADB_ROOT_PASSWORD",
         "MARIADB_ROOT_PASSWORD_FILE",

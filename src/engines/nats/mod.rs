@@ -33,7 +33,7 @@ const FINGERPRINT: Fingerprint = Fingerprint {
         "streaming",
         "account",
     ],
-    ports: &[[4222, 8222], [4222, 6222]],
+    ports: &[&[4222, 8222], &[4222, 6222]],
     variables: &[],
 };
 

@@ -1,6 +1,6 @@
 //! Recognises Patroni, and finds its container in a pod.
 
-use crate::engine::fingerprint::{Evidence, split_name};
+use crate::engine::fingerprint::{Evidence, Recognition, split_name};
 use crate::engines::postgres;
 use crate::model::{ContainerName, ContainerSpec, Pod, Workload};
 
@@ -56,7 +56,7 @@ pub(super) fn container(pod: &Pod) -> Option<ContainerName> {
         .find_map(|matcher| pod.containers.iter().find(|container| matcher(container)));
     found
         .map(|container| container.name.clone())
-        .or_else(|| postgres::container(pod))
+        .or_else(|| postgres::FINGERPRINT.container(pod))
 }
 
 fn has_image(container: &ContainerSpec) -> bool {

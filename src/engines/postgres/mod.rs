@@ -26,10 +26,9 @@ mod tests;
 
 use crate::engine::condition::judge;
 use crate::engine::data_directory::DataFormat;
-use crate::engine::fingerprint::Recognition;
 use crate::engine::script::console_argv;
 use crate::engine::{
-    AdditionMethod, Engine, Evidence, FixedSettings, Joining, Operations, ProbeAnswers, Promoter,
+    AdditionMethod, Engine, FixedSettings, Joining, Operations, ProbeAnswers, Promoter,
     RemovalMethod, Restart, Resync,
 };
 use crate::model::{ContainerName, DumpMethod, Pod, PodName, ProbeOutput, Topology, Workload};
@@ -40,7 +39,7 @@ pub(super) use promotion::{
     Failover, METHODS, PromotionCheck, complete_patroni_switchover, describe_data_loss,
     measure_data_loss, plan_election, plan_failover, plan_switchover, wal_readers,
 };
-pub(super) use recognise::container;
+pub(super) use recognise::FINGERPRINT;
 pub(super) use removal::{RemovalCheck, objections, streaming_check};
 pub(super) use server::{ID as PROBE_ID, Server, probe};
 pub(super) use topology::{ProbedPod, ProbedPods, read_pods, topology};
@@ -59,7 +58,7 @@ pub(super) const ENGINE: Engine = Engine {
     data_format: Some(DataFormat::Postgres),
     is_verified: true,
     has_postgres_poolers: true,
-    recognition: &Characteristics,
+    recognition: &FINGERPRINT,
     probes: |_, _, container| vec![probe(container)],
     read,
     removal: RemovalMethod::Steps(removal::removal),
@@ -111,19 +110,6 @@ pub(super) const ENGINE: Engine = Engine {
     upgrades: super::upgrades::POSTGRES,
     ..Engine::UNKNOWN
 };
-
-/// Recognises PostgreSQL.
-struct Characteristics;
-
-impl Recognition for Characteristics {
-    fn recognise(&self, workload: &Workload) -> Option<Evidence> {
-        recognise::recognise(workload)
-    }
-
-    fn container(&self, pod: &Pod) -> Option<ContainerName> {
-        container(pod)
-    }
-}
 
 fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
     let probed_pods = read_pods(pods, outputs);

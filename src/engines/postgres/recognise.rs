@@ -1,155 +1,66 @@
 //! Recognises PostgreSQL, and finds its container in a pod.
 
-use std::collections::BTreeMap;
+use crate::engine::fingerprint::Fingerprint;
 
-use crate::engine::fingerprint::{Evidence, is_other_system, split_name};
-use crate::model::{ContainerName, ContainerSpec, Pod, Workload};
-
-/// The default port.
-const PORT: u16 = 5432;
-
-/// Words in the image names of servers.
-const SERVER_WORDS: &[&str] = &[
-    "postgres",
-    "postgresql",
-    "postgis",
-    "timescaledb",
-    "pgvector",
-    "citus",
-    "spilo",
-    "paradedb",
-    "pgduckdb",
-];
-
-/// Words in the image or container names of sidecars and tools.
-const SIDECAR_WORDS: &[&str] = &[
-    "exporter",
-    "metrics",
-    "pgbouncer",
-    "pgpool",
-    "pooler",
-    "proxy",
-    "haproxy",
-    "operator",
-    "backup",
-    "backups",
-    "dump",
-    "pgbackrest",
-    "barman",
-    "walg",
-    "client",
-    "init",
-    "meta",
-    "migrate",
-    "migrations",
-    "ui",
-    "admin",
-    "monitor",
-    "shell",
-];
-
-/// Variables that only servers have: clients have `POSTGRES_PASSWORD`, too.
-const SERVER_ENV: &[&str] = &[
-    "PGDATA",
-    "POSTGRES_INITDB_ARGS",
-    "POSTGRES_HOST_AUTH_METHOD",
-    "POSTGRESQL_VOLUME_DIR",
-];
-
-/// Returns the evidence for PostgreSQL, the image first: it is the most reliable.
-pub(super) fn recognise(workload: &Workload) -> Option<Evidence> {
-    let servers: Vec<_> = workload
-        .template
-        .containers
-        .iter()
-        .filter(|container| !is_sidecar(container))
-        .collect();
-    let labels = [&workload.meta.labels, &workload.template.labels];
-    by_image(&servers)
-        .or_else(|| by_label(&labels, &servers))
-        .or_else(|| by_port(&servers))
-        .or_else(|| by_env(&servers))
-}
-
-fn by_image(servers: &[&ContainerSpec]) -> Option<Evidence> {
-    servers
-        .iter()
-        .find(|container| is_server_image(container))
-        .map(|container| Evidence::image(container))
-}
-
-fn by_label(labels: &[&BTreeMap<String, String>], servers: &[&ContainerSpec]) -> Option<Evidence> {
-    let name = labels
-        .iter()
-        .find_map(|labels| labels.get("app.kubernetes.io/name"))?;
-    let matches =
-        !servers.is_empty() && matches!(name.as_str(), "postgresql" | "postgres" | "postgresql-ha");
-    matches.then(|| Evidence::Label("app.kubernetes.io/name", name.clone()))
-}
-
-fn by_port(servers: &[&ContainerSpec]) -> Option<Evidence> {
-    servers
-        .iter()
-        .any(|container| container.ports.contains(&PORT) && !is_other_system(container))
-        .then(|| Evidence::Ports(vec![PORT]))
-}
-
-fn by_env(servers: &[&ContainerSpec]) -> Option<Evidence> {
-    let is_server = |name: &&String| {
-        SERVER_ENV.contains(&name.as_str()) || name.starts_with("POSTGRESQL_REPLICATION_")
-    };
-    let name = servers
-        .iter()
-        .flat_map(|container| &container.env_names)
-        .find(is_server)?;
-    Some(Evidence::Variable(name.clone()))
-}
-
-/// Chooses the server's container: by image and port, by image, by port, or the only container.
-pub(in crate::engines) fn container(pod: &Pod) -> Option<ContainerName> {
-    let servers = || {
-        pod.containers
-            .iter()
-            .filter(|container| !is_sidecar(container))
-    };
-    let listens = |container: &&ContainerSpec| container.ports.contains(&PORT);
-    let only = || {
-        if let [only] = pod.containers.as_slice() {
-            Some(only)
-        } else {
-            None
-        }
-    };
-    servers()
-        .filter(|container| is_server_image(container))
-        .find(listens)
-        .or_else(|| servers().find(|container| is_server_image(container)))
-        .or_else(|| servers().find(listens))
-        .or_else(only)
-        .map(|container| container.name.clone())
-}
-
-fn is_server_image(container: &ContainerSpec) -> bool {
-    let image = container.image_base();
-    image == "harbor-db"
-        || split_name(image)
-            .iter()
-            .any(|word| SERVER_WORDS.contains(&word.as_str()))
-}
-
-/// Whether the image or the container name is that of a sidecar or a tool.
-fn is_sidecar(container: &ContainerSpec) -> bool {
-    let image = split_name(container.image_base());
-    let name = split_name(container.name.as_str());
-    image
-        .iter()
-        .chain(&name)
-        .any(|word| SIDECAR_WORDS.contains(&word.as_str()))
-}
+pub(in crate::engines) const FINGERPRINT: Fingerprint = Fingerprint {
+    labels: &[
+        ("app.kubernetes.io/name", Some("postgresql")),
+        ("app.kubernetes.io/name", Some("postgres")),
+        ("app.kubernetes.io/name", Some("postgresql-ha")),
+    ],
+    images: &[
+        "postgres",
+        "postgresql",
+        "postgis",
+        "timescaledb",
+        "pgvector",
+        "citus",
+        "spilo",
+        "paradedb",
+        "pgduckdb",
+        "harbor-db",
+    ],
+    sidecars: &[
+        "exporter",
+        "metrics",
+        "pgbouncer",
+        "pgpool",
+        "pooler",
+        "proxy",
+        "haproxy",
+        "operator",
+        "backup",
+        "backups",
+        "dump",
+        "pgbackrest",
+        "barman",
+        "walg",
+        "client",
+        "init",
+        "meta",
+        "migrate",
+        "migrations",
+        "ui",
+        "admin",
+        "monitor",
+        "shell",
+    ],
+    ports: &[&[5432]],
+    // Clients have `POSTGRES_PASSWORD`, too.
+    variables: &[
+        "PGDATA",
+        "POSTGRES_INITDB_ARGS",
+        "POSTGRES_HOST_AUTH_METHOD",
+        "POSTGRESQL_VOLUME_DIR",
+        "POSTGRESQL_REPLICATION_*",
+    ],
+};
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::engine::fingerprint::Recognition;
+    use crate::model::{ContainerSpec, Pod, Workload};
 
     fn spec(name: &str, image: &str, ports: &[u16], env: &[&str]) -> ContainerSpec {
         ContainerSpec {
@@ -164,15 +75,16 @@ mod tests {
     fn evidence(containers: Vec<ContainerSpec>) -> Option<String> {
         let mut workload = Workload::default();
         workload.template.containers = containers;
-        recognise(&workload).map(|by| by.to_string())
+        FINGERPRINT.recognise(&workload).map(|by| by.to_string())
     }
 
     fn chosen_container(containers: Vec<ContainerSpec>) -> Option<String> {
-        container(&Pod {
-            containers,
-            ..Pod::default()
-        })
-        .map(|name| name.0)
+        FINGERPRINT
+            .container(&Pod {
+                containers,
+                ..Pod::default()
+            })
+            .map(|name| name.0)
     }
 
     #[test]
@@ -192,6 +104,7 @@ mod tests {
             ("pgvector/pgvector:pg16", "image pgvector:pg16"),
             ("supabase/postgres:15.1", "image postgres:15.1"),
             ("example/postgres15", "image postgres15"),
+            ("goharbor/harbor-db:dev", "image harbor-db:dev"),
         ] {
             assert_eq!(
                 evidence(vec![spec("db", image, &[], &[])]).as_deref(),
@@ -242,7 +155,10 @@ mod tests {
             .labels
             .insert("app.kubernetes.io/name".into(), "postgresql".into());
         assert_eq!(
-            recognise(&workload).map(|by| by.to_string()).as_deref(),
+            FINGERPRINT
+                .recognise(&workload)
+                .map(|by| by.to_string())
+                .as_deref(),
             Some("label app.kubernetes.io/name=postgresql")
         );
         assert_eq!(
@@ -252,6 +168,16 @@ mod tests {
         assert_eq!(
             evidence(vec![spec("db", "example/database", &[], &["PGDATA"])]).as_deref(),
             Some("variable PGDATA")
+        );
+        let replica = spec(
+            "db",
+            "example/database",
+            &[],
+            &["POSTGRESQL_REPLICATION_MODE"],
+        );
+        assert_eq!(
+            evidence(vec![replica]).as_deref(),
+            Some("variable POSTGRESQL_REPLICATION_MODE")
         );
     }
 

@@ -37,7 +37,7 @@ const FINGERPRINT: Fingerprint = Fingerprint {
         "messaging",
         "topology",
     ],
-    ports: &[[5672, 15672], [5672, 25672], [5672, 4369]],
+    ports: &[&[5672, 15672], &[5672, 25672], &[5672, 4369]],
     variables: &[
         "RABBITMQ_ERLANG_COOKIE",
         "RABBITMQ_NODENAME",

@@ -33,7 +33,7 @@ pub(super) const FINGERPRINT: Fingerprint = Fingerprint {
         "client",
         "shake",
     ],
-    ports: &[[6379, 16379], [6379, SENTINEL_PORT]],
+    ports: &[&[6379, 16379], &[6379, SENTINEL_PORT]],
     variables: &[
         "REDIS_REPLICATION_MODE",
         "VALKEY_REPLICATION_MODE",

@@ -35,7 +35,7 @@ const FINGERPRINT: Fingerprint = Fingerprint {
     sidecars: &[
         "exporter", "metrics", "operator", "backup", "proxy", "probe", "init",
     ],
-    ports: &[[28015, 29015]],
+    ports: &[&[28015, 29015]],
     variables: &["RETHINKDB_PASSWORD"],
 };
 

@@ -43,7 +43,7 @@ const FINGERPRINT: Fingerprint = Fingerprint {
         "client",
         "init",
     ],
-    ports: &[[7000, 7100], [9000, 9100]],
+    ports: &[&[7000, 7100], &[9000, 9100]],
     variables: &[],
 };
 

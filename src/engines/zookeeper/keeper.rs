@@ -28,7 +28,7 @@ const FINGERPRINT: Fingerprint = Fingerprint {
         "stolon",
         "converter",
     ],
-    ports: &[[9181, 9234], [9181, 9444], [2181, 9234], [2181, 9444]],
+    ports: &[&[9181, 9234], &[9181, 9444], &[2181, 9234], &[2181, 9444]],
     variables: &[],
 };
 

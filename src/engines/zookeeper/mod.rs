@@ -37,7 +37,7 @@ const FINGERPRINT: Fingerprint = Fingerprint {
         "exhibitor",
         "shell",
     ],
-    ports: &[[2181, 3888], [2181, 2888]],
+    ports: &[&[2181, 3888], &[2181, 2888]],
     variables: &[
         "ZOO_SERVERS",
         "ZOO_MY_ID",
