@@ -82,7 +82,9 @@ pub use related_objects::{
 pub use revision::{ChangedField, EarlierImage, Revision, TemplateDifference, is_other_program};
 pub use rules::{Allow, Rule};
 pub(crate) use saved::SavedCopy;
-pub use scheduling::{Amounts, AntiAffinityTerm, SchedulingRules, Toleration};
+pub use scheduling::{
+    Amounts, AntiAffinityTerm, Lifetime, SchedulingRules, Toleration, peak_amount,
+};
 pub use script::{Outcome, Script};
 pub use snapshot::{
     Answer, Gap, POOLER_PROBE, Probe, ProbeOutput, Resource, RunState, Snapshot, UnfinishedRun,

@@ -29,6 +29,41 @@ pub struct Amounts {
     pub memory_bytes: Option<u64>,
 }
 
+/// How long a container needs its resources.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Lifetime {
+    /// Until the next container starts.
+    Init,
+    /// As long as the pod runs: an app container or a sidecar.
+    Pod,
+}
+
+impl Lifetime {
+    pub fn of_init_container(restart_policy: &str) -> Self {
+        if restart_policy == "Always" {
+            Self::Pod
+        } else {
+            Self::Init
+        }
+    }
+}
+
+/// The most of one resource that the containers of a pod need at one time; `None` without any
+/// amounts. They must be in the order in which the containers start.
+/// <https://kubernetes.io/docs/concepts/workloads/pods/sidecar-containers/#resource-sharing-within-containers>
+pub fn peak_amount(amounts: impl Iterator<Item = (Lifetime, u64)>) -> Option<u64> {
+    let mut running = 0;
+    let mut peak = None;
+    for (lifetime, amount) in amounts {
+        let total = amount.saturating_add(running);
+        peak = peak.max(Some(total));
+        if lifetime == Lifetime::Pod {
+            running = total;
+        }
+    }
+    peak
+}
+
 /// A pod anti-affinity term.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AntiAffinityTerm {

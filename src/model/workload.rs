@@ -387,6 +387,8 @@ pub struct PodTemplate {
     pub annotations: BTreeMap<String, String>,
     /// The containers, without init containers.
     pub containers: Vec<ContainerSpec>,
+    /// The requests of all containers together, with init containers.
+    pub requests: super::Amounts,
     /// The user of the containers that set none themselves.
     pub run_as_user: Option<i64>,
     /// The group to which the kubelet gives the volumes.

@@ -8,7 +8,9 @@ use super::meta::{Condition, ObjectMeta};
 use super::scalar::{Quantity, Time, amounts};
 use super::scheduling::{Affinity, Toleration, scheduling_rules};
 use super::{Ignored, Object, convert_all, exact};
-use crate::model::{self, EphemeralKind, EphemeralVolume, Phase, Resource, Snapshot};
+use crate::model::{
+    self, Amounts, EphemeralKind, EphemeralVolume, Lifetime, Phase, Resource, Snapshot,
+};
 use crate::phrase::name_or_quote;
 
 #[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
@@ -169,6 +171,8 @@ struct InitContainer {
     name: String,
     #[prost(string, tag = "2")]
     image: String,
+    #[prost(message, optional, tag = "8")]
+    resources: Option<Resources>,
     #[prost(message, repeated, tag = "9")]
     volume_mounts: Vec<Mount>,
     #[prost(string, tag = "24")]
@@ -537,8 +541,13 @@ impl From<Mount> for (String, String) {
 pub(super) fn template(metadata: Option<ObjectMeta>, spec: Option<PodSpec>) -> model::PodTemplate {
     let meta = metadata.unwrap_or_default().into_annotated();
     let spec = spec.unwrap_or_default();
+    let requests = Amounts {
+        millicores: total_request(&spec, |amounts| amounts.millicores),
+        memory_bytes: total_request(&spec, |amounts| amounts.memory_bytes),
+    };
     let security = spec.security_context.unwrap_or_default();
     model::PodTemplate {
+        requests,
         labels: meta.labels,
         annotations: meta.annotations,
         containers: convert_all(spec.containers),
@@ -572,6 +581,23 @@ pub(super) fn template(metadata: Option<ObjectMeta>, spec: Option<PodSpec>) -> m
             .collect(),
         grace_seconds: spec.termination_grace_period_seconds,
     }
+}
+
+fn total_request(spec: &PodSpec, amount_of: fn(Amounts) -> Option<u64>) -> Option<u64> {
+    let init = spec.init_containers.iter().map(|init| {
+        let lifetime = Lifetime::of_init_container(&init.restart_policy);
+        (lifetime, &init.resources)
+    });
+    let apps = spec
+        .containers
+        .iter()
+        .map(|app| (Lifetime::Pod, &app.resources));
+    model::peak_amount(init.chain(apps).filter_map(|(lifetime, resources)| {
+        let Resources { limits, requests } = resources.as_ref()?;
+        // A limit is the default of its request.
+        let request = amount_of(amounts(requests)).or(amount_of(amounts(limits)))?;
+        Some((lifetime, request))
+    }))
 }
 
 fn writable_mounts(init: &InitContainer) -> impl Iterator<Item = (model::ContainerName, String)> {

@@ -429,3 +429,15 @@ fn tolerations_and_affinities_are_the_same_in_protobuf_and_json() {
         ("zone", "db")
     );
 }
+
+#[test]
+fn the_requests_of_a_template_count_init_containers_and_sidecars() {
+    let sidecar = json!({"restartPolicy": "Always", "resources": {"limits": {"cpu": "100m"}}});
+    let init = json!({"resources": {"requests": {"cpu": "2", "memory": "1Mi"}}});
+    let server = json!({"resources": {"requests": {"cpu": "1", "memory": "1Gi"}}});
+    let spec = json!({"initContainers": [sidecar, init], "containers": [server]});
+
+    let template = pod::template(None, serde_json::from_value(spec).unwrap());
+    assert_eq!(template.requests.millicores, Some(2100));
+    assert_eq!(template.requests.memory_bytes, Some(1 << 30));
+}

@@ -68,26 +68,11 @@ pub fn conflicts<'a>(
     found.extend((!rules.selects(node)).then_some(Conflict::NotSelected));
     found.extend(anti_affinity(snapshot, set, node, leaving));
     let exceeds = |of: fn(Amounts) -> Option<u64>| {
-        of(node.allocatable).is_some_and(|all| of(requests(set)) > Some(all))
+        of(node.allocatable).is_some_and(|all| of(set.template.requests) > Some(all))
     };
     found.extend(exceeds(|amounts| amounts.millicores).then_some(Conflict::TooSmall("CPU")));
     found.extend(exceeds(|amounts| amounts.memory_bytes).then_some(Conflict::TooSmall("memory")));
     found
-}
-
-/// The requests of all containers of a pod together.
-pub fn requests(set: &Workload) -> Amounts {
-    let sum = |of: fn(Amounts) -> Option<u64>| {
-        set.template
-            .containers
-            .iter()
-            .filter_map(|one| of(one.requests).or(of(one.limits)))
-            .reduce(u64::saturating_add)
-    };
-    Amounts {
-        millicores: sum(|one| one.millicores),
-        memory_bytes: sum(|one| one.memory_bytes),
-    }
 }
 
 fn anti_affinity<'a>(

@@ -3,16 +3,48 @@
 
 use std::collections::BTreeMap;
 
+use serde::Deserialize;
 use serde_json::Value;
 
 use super::needs::Kind;
 use super::objects::has_ended;
-use crate::execute::effects::elements;
-use crate::model::parse_quantity;
+use crate::model::{Lifetime, parse_quantity, peak_amount};
 use crate::phrase::quantity;
 
 pub(super) const CPU: &str = "requests.cpu";
 pub(super) const MEMORY: &str = "requests.memory";
+
+/// The fields of a pod or a PVC that count. Others are not decoded, so that an invalid one in an
+/// object that is yet to be admitted cannot hide its usage.
+#[derive(Default, Deserialize)]
+struct Object {
+    spec: Spec,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Spec {
+    init_containers: Option<Vec<Container>>,
+    containers: Option<Vec<Container>>,
+    resources: Option<Resources>,
+    overhead: Option<Quantities>,
+    storage_class_name: Option<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Container {
+    restart_policy: Option<String>,
+    resources: Option<Resources>,
+}
+
+#[derive(Default, Deserialize)]
+struct Resources {
+    requests: Option<Quantities>,
+    limits: Option<Quantities>,
+}
+
+type Quantities = BTreeMap<String, Value>;
 
 /// Amounts by their names in a `ResourceQuota`: CPU in millicores, all others in their base unit.
 #[derive(Clone, Default)]
@@ -20,9 +52,12 @@ pub(super) struct Usage(BTreeMap<String, u64>);
 
 impl Usage {
     pub(super) fn of(kind: Kind, object: &Value) -> Self {
+        // The API server accepts no object in which these fields have other types.
+        let Object { spec } = Object::deserialize(object).unwrap_or_default();
         match kind {
-            Kind::Pod => Self::of_pod(object),
-            Kind::Pvc => Self::of_claim(object),
+            Kind::Pod if has_ended(object) => Self([("count/pods".to_owned(), 1)].into()),
+            Kind::Pod => Self::of_pod(spec),
+            Kind::Pvc => Self::of_claim(spec),
         }
     }
 
@@ -35,59 +70,55 @@ impl Usage {
         amount.copied().unwrap_or(0)
     }
 
-    /// <https://kubernetes.io/docs/concepts/workloads/pods/sidecar-containers/#resource-sharing-within-containers>
-    fn of_pod(pod: &Value) -> Self {
+    fn of_pod(spec: Spec) -> Self {
+        let mut containers = Vec::new();
+        for init in spec.init_containers.unwrap_or_default() {
+            let lifetime = Lifetime::of_init_container(&init.restart_policy.unwrap_or_default());
+            containers.push((lifetime, Self::of_container(init.resources)));
+        }
+        for app in spec.containers.unwrap_or_default() {
+            containers.push((Lifetime::Pod, Self::of_container(app.resources)));
+        }
+
         let mut total = Self::default();
         total.0.insert("count/pods".to_owned(), 1);
-        if has_ended(pod) {
-            return total;
-        }
         total.0.insert("pods".to_owned(), 1);
-
-        // An init container runs beside the sidecars that precede it.
-        let spec = &pod["spec"];
-        let mut during_init = Self::default();
-        for container in elements(&spec["initContainers"]) {
-            let mut own = Self::of_resources(&container["resources"]);
-            if container["restartPolicy"] == "Always" {
-                total.combine(&own, u64::saturating_add);
-            } else {
-                own.combine(&total, u64::saturating_add);
-                during_init.combine(&own, u64::max);
-            }
+        for resource in containers.iter().flat_map(|(_, usage)| usage.0.keys()) {
+            let amounts = containers
+                .iter()
+                .map(|(lifetime, usage)| (*lifetime, usage.get(resource)));
+            total
+                .0
+                .entry(resource.clone())
+                .or_insert_with(|| peak_amount(amounts).unwrap_or(0));
         }
-        for container in elements(&spec["containers"]) {
-            total.combine(
-                &Self::of_resources(&container["resources"]),
-                u64::saturating_add,
-            );
-        }
-        total.combine(&during_init, u64::max);
 
         // Resources of the whole pod replace those of its containers.
-        total.set_all("requests", &spec["resources"]["requests"]);
-        total.set_all("limits", &spec["resources"]["limits"]);
-        let mut overhead = Self::default();
-        overhead.set_all("requests", &spec["overhead"]);
-        total.combine(&overhead, u64::saturating_add);
+        let Resources { requests, limits } = spec.resources.unwrap_or_default();
+        total.set_all("requests", requests);
+        total.set_all("limits", limits);
+        for (resource, overhead) in spec.overhead.unwrap_or_default() {
+            let request = total.0.entry(format!("requests.{resource}")).or_default();
+            *request = request.saturating_add(parse_amount(&resource, &overhead));
+        }
         total
     }
 
-    fn of_resources(resources: &Value) -> Self {
+    fn of_container(resources: Option<Resources>) -> Self {
+        let Resources { requests, limits } = resources.unwrap_or_default();
         let mut usage = Self::default();
-        usage.set_all("limits", &resources["limits"]);
+        usage.set_all("limits", limits.clone());
         // A limit is the default of its request.
-        usage.set_all("requests", &resources["limits"]);
-        usage.set_all("requests", &resources["requests"]);
+        usage.set_all("requests", limits);
+        usage.set_all("requests", requests);
         usage
     }
 
-    fn of_claim(claim: &Value) -> Self {
-        let spec = &claim["spec"];
+    fn of_claim(spec: Spec) -> Self {
         let mut usage = Self::default();
-        usage.set_all("requests", &spec["resources"]["requests"]);
+        usage.set_all("requests", spec.resources.unwrap_or_default().requests);
         usage.0.insert("persistentvolumeclaims".to_owned(), 1);
-        if let Some(class) = spec["storageClassName"].as_str() {
+        if let Some(class) = spec.storage_class_name {
             for (resource, amount) in usage.0.clone() {
                 let of_class = format!("{class}.storageclass.storage.k8s.io/{resource}");
                 usage.0.insert(of_class, amount);
@@ -97,19 +128,10 @@ impl Usage {
         usage
     }
 
-    fn set_all(&mut self, prefix: &str, quantities: &Value) {
-        for (resource, value) in quantities.as_object().into_iter().flatten() {
-            self.0.insert(
-                format!("{prefix}.{resource}"),
-                parse_amount(resource, value),
-            );
-        }
-    }
-
-    fn combine(&mut self, other: &Self, operation: fn(u64, u64) -> u64) {
-        for (resource, amount) in &other.0 {
-            let own = self.0.entry(resource.clone()).or_default();
-            *own = operation(*own, *amount);
+    fn set_all(&mut self, prefix: &str, quantities: Option<Quantities>) {
+        for (resource, value) in quantities.unwrap_or_default() {
+            let amount = parse_amount(&resource, &value);
+            self.0.insert(format!("{prefix}.{resource}"), amount);
         }
     }
 }

@@ -149,7 +149,7 @@ fn lack_of_room(context: &SetContext<'_>, reported: &str) -> Option<String> {
         "persistent volumes",
         "free storage",
     ];
-    let requests = scheduling::requests(context.workload);
+    let requests = context.workload.template.requests;
     let lacking = |resource: &str, amount: Option<String>| {
         let requested = amount
             .map(|amount| format!(" for its request of {amount}"))
