@@ -1,6 +1,7 @@
 //! Requests without a response yet.
 
 use std::cell::RefCell;
+use std::fmt;
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -46,11 +47,22 @@ impl Drop for PendingRequest<'_> {
     }
 }
 
+/// A request that has had no response for some time.
+pub(crate) struct SlowRequest {
+    recipient: String,
+    pub(crate) waited: Duration,
+}
+
+impl fmt::Display for SlowRequest {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "waiting for {} to respond", self.recipient)
+    }
+}
+
 impl Cluster {
-    /// The recipient of the oldest request that has had no response for some time, and that time.
-    pub(crate) fn slowest_request(&self) -> Option<(String, Duration)> {
-        let requests = self.pending.0.borrow();
-        let (since, recipient) = requests.first()?;
-        (since.elapsed() >= SLOW_AFTER).then(|| (recipient.clone(), since.elapsed()))
+    pub(crate) fn slowest_request(&self) -> Option<SlowRequest> {
+        let (since, recipient) = self.pending.0.borrow().first()?.clone();
+        let waited = since.elapsed();
+        (waited >= SLOW_AFTER).then_some(SlowRequest { recipient, waited })
     }
 }

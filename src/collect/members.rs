@@ -143,9 +143,8 @@ async fn probe_selected(
 async fn report_slow_requests(cluster: &Cluster, progress: &dyn Fn(&str)) -> Infallible {
     loop {
         tokio::time::sleep(TICK).await;
-        if let Some((recipient, waited)) = cluster.slowest_request() {
-            let seconds = waited.as_secs();
-            progress(&format!("waiting for {recipient} to respond ({seconds}s)"));
+        if let Some(slow) = cluster.slowest_request() {
+            progress(&format!("{slow} ({}s)", slow.waited.as_secs()));
         }
     }
 }

@@ -138,11 +138,10 @@ impl PlanInput {
         let report_progress = |message: &str| {
             progress.set(message);
             // A log has no progress line.
-            if let Some((recipient, _)) = cluster.slowest_request()
+            if let Some(slow) = cluster.slowest_request()
                 && !has_reported_wait.replace(true)
             {
-                let message = format!("waiting for {recipient} to respond");
-                context.ui.status(&message);
+                context.ui.status(&slow);
             }
         };
         let now = (context.now)();

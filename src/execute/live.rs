@@ -595,7 +595,10 @@ impl<'a> LiveCluster<'a> {
 
         // A journal can name any address and node beside the uid of a real pod.
         let pod = current.ok_or_else(no_address)?;
-        let address = pod.json()["status"]["podIP"].as_str();
+        let address = pod
+            .status
+            .as_ref()
+            .and_then(|status| status.pod_ip.as_deref());
         Ok(EndpointTarget {
             pod: planned.pod.clone(),
             address: address.ok_or_else(no_address)?.to_owned(),
@@ -1258,10 +1261,7 @@ impl ExecutionTarget for LiveCluster<'_> {
                 Some(format!("{error}: log in again in another terminal"))
             }
             Some(error) if error.is_transient() => Some(error.to_string()),
-            Some(_) | None => {
-                let (recipient, _) = self.cluster.slowest_request()?;
-                Some(format!("waiting for {recipient} to respond"))
-            }
+            Some(_) | None => Some(self.cluster.slowest_request()?.to_string()),
         }
     }
 
