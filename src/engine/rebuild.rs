@@ -34,8 +34,6 @@ pub struct Rebuild {
     pub clone: Option<HelperTask>,
     /// What the plan says about these steps.
     pub note: Option<String>,
-    /// The effect of the clone on the clients of another member, for the line `clients`.
-    pub caveat: Option<String>,
     /// Steps once the member is ready on its new volumes.
     pub after: Vec<Step>,
     /// The engine's own check that the member has resynced, instead of the general one.

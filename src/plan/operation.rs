@@ -50,9 +50,7 @@ fn action_in_words(action: &str) -> String {
         "fence" => "block writes",
         "unfence" => "allow writes",
         "rejoin" => "turn the data into that of a replica",
-        "clone" | "clone-writable" | "clone-files" | "clone-files-writable" => {
-            "clone another member"
-        }
+        "clone" | "clone-writable" => "clone another member",
         "change-primary" | "change-master" | "change-source" => "change the replication source",
         "conninfo" | "show-conninfo" | "credentials" => "read the replication login",
         "wal-end" | "executed-gtids" | "end-position" | "start-position" => "read the position",

@@ -219,8 +219,21 @@ fn mysql_8_0_by_position() {
 #[test]
 fn mysql_5_7_by_position() {
     load_image("mysql-conda:5.7");
-    let db = switch_over_and_restart(MYSQL, &mysql("5.7"));
-    db.run("rebuild SET-2");
+    switch_over_and_restart(MYSQL, &mysql("5.7"));
+}
+
+/// This template replays the binary log of the primary, which is complete before any exchange.
+#[test]
+fn mysql_5_7_is_rebuilt_only_by_its_template() {
+    load_image("mysql-conda:5.7");
+    let db = install(MYSQL, "no-clone", &mysql("5.7"));
+    let refused = db.try_run("rebuild SET-2");
+    assert_eq!(refused.code, 4, "{refused:?}");
+    for text in ["needs MySQL 8.0.17", "--allow split-brain"] {
+        assert!(refused.stderr.contains(text), "{refused:?}");
+    }
+
+    db.run("rebuild SET-2 --allow split-brain");
     db.run("cleanup SET");
     db.assert_healthy("a rebuild without CLONE");
 }

@@ -10,8 +10,8 @@ use crate::volumes::DRIVER;
 
 const REBUILD: [&str; 3] = ["rebuild", "db-2", "--dry-run"];
 
-/// MySQL with a table that CLONE omits. These ordinals cannot send their files.
-fn mysql(without_performance_schema: &'static [usize]) -> Scene {
+/// MySQL of this version, with these tables that CLONE omits.
+fn mysql(version: &'static str, not_cloned: &'static str) -> Scene {
     let scene = Scene::in_namespace("shop");
     let class = json!({
         "metadata": {"name": "network"},
@@ -31,44 +31,48 @@ fn mysql(without_performance_schema: &'static [usize]) -> Scene {
     );
     scene.exec(move |_, call| {
         let text = recorded(&format!("mysql/9.7.4/healthy-{}.txt", call.pod));
-        let table = "kubectl_stateful\ncopy\nVariable_name\tValue\nnot_cloned\tshop.legacy\n";
-        let schema = if without_performance_schema.contains(&call.ordinal()) {
-            "OFF"
-        } else {
-            "ON"
-        };
-        let variables = format!("\ndatadir\t/data/\nperformance_schema\t{schema}\nlog_bin\t");
+        let text = text
+            .replace("9.7.4", version)
+            .replace("\nlog_bin\t", "\ndatadir\t/data/\nlog_bin\t");
         prints(format!(
-            "{table}{}",
-            text.replace("\nlog_bin\t", &variables)
+            "kubectl_stateful\ncopy\nVariable_name\tValue\nnot_cloned\t{not_cloned}\n{text}"
         ))
     });
     scene
 }
 
 #[test]
-fn tables_that_clone_would_leave_empty_are_copied_from_another_replica() {
-    let scene = mysql(&[]);
-    let plan = scene.run(&REBUILD).expect_exit(0);
-    for text in [
-        "clone db-1 onto",
-        "db-1 applies no transactions",
-        "SQL thread stopped",
-        "SET GLOBAL changes its innodb_io_capacity",
-        "shop.legacy",
-    ] {
-        assert!(plan.contains(text), "{plan:?}");
-    }
+fn mysql_is_cloned_from_the_first_version_that_has_the_plugin() {
+    let plan = mysql("8.0.17", "NULL").run(&REBUILD).expect_exit(0);
+    assert!(plan.contains("clone db-0 onto"), "{plan:?}");
 }
 
 #[test]
-fn a_lock_on_the_primary_is_announced() {
-    let refused = mysql(&[0, 1]).run(&REBUILD).expect_exit(4);
-    assert!(refused.contains("performance_schema=ON"), "{refused:?}");
+fn mysql_that_clone_cannot_copy_is_refused_unless_its_template_fills_the_member() {
+    let scale_up = [
+        "scale-up",
+        "db",
+        "--replicas",
+        "4",
+        "--unverified",
+        "--dry-run",
+    ];
+    for (version, not_cloned, reason, fix) in [
+        ("9.7.4", "shop.legacy", "shop.legacy", "ENGINE=InnoDB"),
+        ("5.7.44", "NULL", "needs MySQL 8.0.17", "the template fills"),
+    ] {
+        let scene = mysql(version, not_cloned);
+        for command in [&REBUILD[..], &scale_up] {
+            let refused = scene.run(command).expect_exit(4);
+            for text in [reason, fix, "--allow split-brain"] {
+                assert!(refused.contains(text), "{refused:?}");
+            }
 
-    let plan = mysql(&[1]).run(&REBUILD).expect_exit(0);
-    let clients = "resyncs from the other members; WRITES WAIT on db-0";
-    assert!(plan.contains(clients), "{plan:?}");
+            let overridden = [command, &["--allow", "split-brain"]].concat();
+            let plan = scene.run(&overridden).expect_exit(0);
+            assert!(!plan.contains("clone db-0 onto"), "{plan:?}");
+        }
+    }
 }
 
 #[test]

@@ -90,31 +90,19 @@ fn assert_exact_copy(set: &StatefulSet) {
 }
 
 #[test]
-fn myisam_is_copied_exactly_from_a_replica_or_else_from_the_primary() {
+fn myisam_is_refused_and_cloned_exactly_after_the_suggested_statement() {
     let mut set = mysql::start_with_data(&MYSQL);
     mysql::sql(&set, 0, CONTENT);
     set.run_as("mysql");
-    for cost in ["my-1 applies no transactions", "WRITES WAIT on my-0"] {
-        eventually("the donor", || {
-            let caveat = plan(&set).caveat.unwrap_or_default();
-            if caveat.contains(cost) {
-                Ok(())
-            } else {
-                Err(caveat)
-            }
-        });
-        rebuild(&mut set);
-        assert_exact_copy(&set);
-        let applier = "SELECT SERVICE_STATE FROM performance_schema.replication_applier_status";
-        assert_eq!(mysql::sql(&set, 1, applier), "ON");
 
-        mysql::sql(&set, 0, "DELETE FROM shop.written WHERE number = 4");
-        mysql::sql(
-            &set,
-            1,
-            "STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_DELAY = 1; START REPLICA",
-        );
-    }
+    let refusal = plan(&set).objection.unwrap();
+    assert!(refusal.reason.contains("shop.legacy"), "{refusal:?}");
+    let fix = refusal.fix.unwrap().without_flags();
+    let statement = fix.split('`').nth(1).unwrap();
+    mysql::sql(&set, 0, &statement.replace("<table>", "shop.legacy"));
+
+    rebuild(&mut set);
+    assert_exact_copy(&set);
 }
 
 #[test]

@@ -30,8 +30,6 @@ const COPY_MYSQL: &str = concat!(
     include_str!("clone/mysql.sh")
 );
 
-const COPY_FILES: &str = concat!(include_str!("events.sh"), include_str!("clone/files.sh"));
-
 const EVENTS: &str = concat!(include_str!("events.sh"), include_str!("replica-events.sh"));
 
 operations! {
@@ -130,20 +128,6 @@ operations! {
         => |args| clone(COPY_MYSQL, "ok", args);
     CLONE = "mysql.clone" (Host, Number, PLUGIN)
         => |args| clone(COPY_MYSQL, include_str!("promotion/start-read-only.sh"), args);
-    SEND_FILES = "mysql.send-files" (OneOf(&["primary", "replica"])) => |args| {
-        script(
-            concat!(
-                include_str!("clone/blocked.sh"),
-                include_str!("clone/send-files.sh"),
-                include_str!("promotion/describe.sh")
-            ),
-            args,
-        )
-    };
-    CLONE_FILES_WRITABLE = "mysql.clone-files-writable" (Host, Number)
-        => |args| clone(COPY_FILES, "ok", args);
-    CLONE_FILES = "mysql.clone-files" (Host, Number)
-        => |args| clone(COPY_FILES, include_str!("promotion/start-read-only.sh"), args);
     SEND_BACKUP = "mariadb.send-backup" () => |args| {
         script(
             concat!(
@@ -210,8 +194,6 @@ pub(super) const PIPES: &[(Definition, Definition)] = &[
     (END_POSITION, WAIT_FOR_RECEIPT),
     (SOURCE_OPTIONS, DEMOTE),
     (START_POSITION, FOLLOW),
-    (SEND_FILES, CLONE_FILES),
-    (SEND_FILES, CLONE_FILES_WRITABLE),
     (SEND_BACKUP, CLONE_MARIADB),
     (DESCRIBE, LIMIT_DATA_LOSS),
     (DESCRIBE, LIMIT_DATA_LOSS_MARIADB),

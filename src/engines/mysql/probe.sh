@@ -96,7 +96,7 @@ SHOW GLOBAL VARIABLES WHERE Variable_name LIKE 'rpl_semi_sync_%_enabled' OR Vari
   'max_connections', 'innodb_buffer_pool_size',
   'log_bin', 'log_slave_updates', 'log_replica_updates', 'gtid_mode', 'gtid_executed', 'gtid_purged',
   'gtid_current_pos', 'gtid_slave_pos', 'gtid_binlog_pos', 'gtid_binlog_state', 'gtid_strict_mode', 'datadir', 'group_replication_group_name',
-  'group_replication_single_primary_mode', 'clone_buffer_size', 'performance_schema', 'secure_file_priv', 'tx_read_only', 'transaction_read_only',
+  'group_replication_single_primary_mode', 'clone_buffer_size', 'secure_file_priv', 'tx_read_only', 'transaction_read_only',
   'persisted_globals_load', 'event_scheduler', 'wsrep_on', 'wsrep_node_name', 'wsrep_cluster_name');
 SELECT 'options' AS kubectl_stateful;
 $options

@@ -1,11 +1,9 @@
 //! A member on new volumes: a helper pod makes a physical copy of the primary, and then the member
 //! replicates from there.
 
-use super::completeness::skipped;
 use super::configuration::configure_copy;
-use super::findings::errant_transactions;
 use super::operations;
-use super::probed_pod::{ProbedPod, ProbedPods, source};
+use super::probed_pod::ProbedPods;
 use super::promotion::steps;
 use super::server::Server;
 use crate::engine::{
@@ -88,50 +86,22 @@ fn check_copy(answers: &ProbeAnswers<'_>) -> Option<Objection> {
         return None;
     }
 
-    let why = why_no_clone(server)?;
-    if server.variable("performance_schema") != Some("OFF") {
-        return None;
-    }
-    refuse(
-        format!("{why}, and {name} cannot send its files without the Performance Schema"),
-        "start the servers with performance_schema=ON",
-    )
-}
-
-/// Why the files of MySQL must be copied under a read lock.
-fn why_no_clone(server: &Server) -> Option<String> {
+    // https://dev.mysql.com/doc/refman/8.0/en/clone-plugin-limitations.html
     if server
         .release()
         .is_some_and(|release| release.as_slice() < FIRST_WITH_CLONE)
     {
-        return Some("CLONE needs MySQL 8.0.17".to_owned());
+        return refuse(
+            format!("{name} has no CLONE, which needs MySQL 8.0.17"),
+            "upgrade MySQL, or check that the template fills an empty member from the others",
+        );
     }
     let tables = Quote::new(server.not_cloned.as_deref()?);
-    Some(format!("CLONE needs ENGINE=InnoDB for {tables}"))
-}
-
-/// Whether a replica can send its files in the place of the primary, whose clients a lock would
-/// block.
-fn can_donate(probed_pods: &ProbedPods<'_>, replica: &Server, primary: &Server) -> bool {
-    let [channel] = replica.channels.as_slice() else {
-        return false;
-    };
-    let upstream = source(probed_pods, channel).and_then(ProbedPod::server);
-    let follows = upstream.is_some_and(|upstream| upstream.id == primary.id)
-        && channel.is_receiving()
-        && channel.is_applying()
-        && !replica.is_delayed();
-    let shows_own_writes = replica.executed_gtids().is_some() && replica.is_on("log_bin");
-    let has_same_data = (shows_own_writes || !replica.is_writable)
-        && channel.filters.is_empty()
-        && primary.binlog_filters.is_empty()
-        && errant_transactions(primary, replica).is_none()
-        && skipped(probed_pods, replica).is_none();
-    let is_alike = replica.release() == primary.release()
-        && ["datadir", "port", "performance_schema"]
-            .into_iter()
-            .all(|name| replica.variable(name) == primary.variable(name));
-    follows && has_same_data && is_alike
+    refuse(
+        format!("CLONE copies only InnoDB, and would leave tables of {name} empty: {tables}"),
+        "on the primary, run `ALTER TABLE <table> ENGINE=InnoDB` for each; writes to that table \
+         wait meanwhile",
+    )
 }
 
 /// Galera fills a member by itself, once that knows that it has to join.
@@ -233,135 +203,64 @@ fn clone(
     let mut rebuild = Rebuild {
         note,
         before: Vec::from_iter(before),
+        clone: Some(copy_task(answers, primary, server, host)),
         after: [attach].into_iter().chain(last).collect(),
         ..Rebuild::default()
     };
-    let donor = Donor {
-        member: primary,
-        server,
-        host,
-        is_replica: false,
-    };
-    if let Some(why) = why_no_clone(server) {
-        let replica = responding()
-            .filter(|(member, other)| {
-                member.name() != *name && can_donate(probed_pods, other, server)
-            })
-            .find_map(|(member, server)| {
-                let host = member.host.as_deref()?;
-                Some(Donor {
-                    member,
-                    server,
-                    host,
-                    is_replica: true,
-                })
-            });
-        let donor = replica.unwrap_or(donor);
-        rebuild.caveat = Some(donor.cost_of_lock());
-        rebuild.add_note(&format!(
-            "{why}, so {} sends its files; meanwhile SET GLOBAL changes its innodb_io_capacity, \
-             innodb_max_dirty_pages_pct and innodb_max_dirty_pages_pct_lwm",
-            donor.member.pod.name
-        ));
-        rebuild.clone = Some(donor.copy_files(answers));
-    } else {
-        rebuild.clone = Some(donor.copy_by_tool(answers));
-        if lacks_plugin(server) {
-            let [install, uninstall] = plugin_steps(primary);
-            rebuild.before.push(install);
-            rebuild.after.push(uninstall);
-        }
+    if lacks_plugin(server) {
+        let [install, uninstall] = plugin_steps(primary);
+        rebuild.before.push(install);
+        rebuild.after.push(uninstall);
     }
     rebuild.after.extend(configure_copy(answers, primary, name));
     Ok(rebuild)
 }
 
-/// The member that a helper pod copies.
-struct Donor<'a> {
-    member: &'a MemberServer,
-    server: &'a Server,
-    host: &'a str,
-    is_replica: bool,
-}
-
-impl Donor<'_> {
-    fn copy_by_tool(&self, answers: &ProbeAnswers<'_>) -> HelperTask {
-        if self.server.is_mariadb() {
-            return self.task(
-                "mariadb-backup",
-                operations::CLONE_MARIADB.with(&[self.host, self.port()]),
-                self.member.process(operations::SEND_BACKUP.with(&[])),
-            );
-        }
-
-        let definition = if self.copy_starts_writable(answers) {
-            operations::CLONE_WRITABLE
-        } else {
-            operations::CLONE
-        };
-        let plugin = if lacks_plugin(self.server) {
-            "temporary"
-        } else {
-            "permanent"
-        };
-        self.task(
-            "CLONE",
-            definition.with(&[self.host, self.port(), plugin]),
-            steps::helper_input(self.member),
-        )
-    }
-
-    fn copy_files(&self, answers: &ProbeAnswers<'_>) -> HelperTask {
-        let definition = if self.copy_starts_writable(answers) {
-            operations::CLONE_FILES_WRITABLE
-        } else {
-            operations::CLONE_FILES
-        };
-        let role = if self.is_replica {
-            "replica"
-        } else {
-            "primary"
-        };
-        self.task(
-            "files, read lock",
-            definition.with(&[self.host, self.port()]),
-            self.member.process(operations::SEND_FILES.with(&[role])),
-        )
-    }
-
-    /// `send-files.sh` has the limit.
-    fn cost_of_lock(&self) -> String {
-        let name = &self.member.pod.name;
-        if self.is_replica {
-            format!("{name} applies no transactions at the end of the copy (SQL thread stopped)")
-        } else {
-            format!("WRITES WAIT on {name} at the end of the copy (read lock, limit: about 15 s)")
-        }
-    }
-
-    /// A template that sets the roles also decides whether a replica is read-only, and its start
-    /// scripts may write.
-    fn copy_starts_writable(&self, answers: &ProbeAnswers<'_>) -> bool {
-        matches!(answers.topology.authority, Authority::Template(_))
-            || !self.server.can_persist_read_only()
-    }
-
-    fn port(&self) -> &str {
-        self.server.variable("port").unwrap_or("3306")
-    }
-
-    fn task(&self, tool: &str, operation: Operation, input: Process) -> HelperTask {
-        let description = format!(
-            "clone {} onto the new volume in a helper pod ({tool})",
-            self.member.pod.name
-        );
+/// The helper pod that copies the primary at `host`.
+fn copy_task(
+    answers: &ProbeAnswers<'_>,
+    primary: &MemberServer,
+    server: &Server,
+    host: &str,
+) -> HelperTask {
+    let port = server.variable("port").unwrap_or("3306");
+    let task = |tool: &str, operation: Operation, input: Process| {
+        let name = &primary.pod.name;
+        let description = format!("clone {name} onto the new volume in a helper pod ({tool})");
         HelperTask {
             input: Some(input),
-            port: self.port().parse().ok(),
+            port: port.parse().ok(),
             timeout: Rebuild::TIMEOUT,
             ..HelperTask::alone(description, operation)
         }
+    };
+    if server.is_mariadb() {
+        return task(
+            "mariadb-backup",
+            operations::CLONE_MARIADB.with(&[host, port]),
+            primary.process(operations::SEND_BACKUP.with(&[])),
+        );
     }
+
+    // A template that sets the roles also decides whether a replica is read-only, and its start
+    // scripts may write.
+    let starts_writable = matches!(answers.topology.authority, Authority::Template(_))
+        || !server.can_persist_read_only();
+    let definition = if starts_writable {
+        operations::CLONE_WRITABLE
+    } else {
+        operations::CLONE
+    };
+    let plugin = if lacks_plugin(server) {
+        "temporary"
+    } else {
+        "permanent"
+    };
+    task(
+        "CLONE",
+        definition.with(&[host, port, plugin]),
+        steps::helper_input(primary),
+    )
 }
 
 /// Whether MySQL runs without the clone plugin, which defines this variable.

@@ -225,10 +225,7 @@ pub fn migrate(
     };
     plan.caveats
         .extend(consumers::caveats(situation, pod_name, next_log));
-    if is_rebuild {
-        let fill = super::helper::plan_fill(situation, pod_name);
-        plan.caveats.extend(fill.caveat);
-    } else {
+    if !is_rebuild {
         plan = super::configuration::around_restart(situation, pod_name, true, plan);
         if situation.is_primary(pod_name) {
             plan = super::early_route::around_start(situation, pod_name, plan);

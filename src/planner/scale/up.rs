@@ -178,7 +178,6 @@ fn fill(
     let clone = rebuild.clone;
     let (before, after) = if clone.is_some() {
         plan.notes.extend(rebuild.note.map(Text::from));
-        plan.caveats.extend(rebuild.caveat);
         (rebuild.before, rebuild.after)
     } else if situation.topology.has_manual_roles() {
         // A replica that resyncs over the network is attached once it runs, by these steps or by

@@ -1,4 +1,4 @@
-# Runs `copy_primary` of `mysql.sh`, `files.sh` or `mariadb.sh`, unless an earlier attempt has completed the copy.
+# Runs `copy_primary` of `mysql.sh` or `mariadb.sh`, unless an earlier attempt has completed the copy.
 if [ ! -e "$cloned" ]; then
   binlog_state=
   wait_for_primary
