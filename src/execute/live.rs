@@ -931,7 +931,12 @@ impl<'a> LiveCluster<'a> {
 
     async fn delete_helper_pod(&self, name: &str, member: &PodName) -> Result<(), SendError> {
         let report = helper::report(self.cluster, &self.plan.workload, name).await?;
-        let records_position = |step: &Step| matches!(&step.effect, Effect::RunHelperPod(helper) if helper.records_position);
+        let records_position = |step: &Step| {
+            let Effect::RunHelperPod(helper) = &step.effect else {
+                return false;
+            };
+            helper.records_position
+        };
         // A recovery shows the reported positions in a table instead, and `adopt` has its plan.
         if let Some(report) = report
             && !self.plan.steps().any(records_position)
@@ -1291,10 +1296,7 @@ impl ExecutionTarget for LiveCluster<'_> {
                 Some(format!("{error}: log in again in another terminal"))
             }
             Some(error) if error.is_transient() => Some(error.to_string()),
-            Some(_) | None => {
-                let (recipient, _) = self.cluster.slowest_request()?;
-                Some(format!("waiting for {recipient} to respond"))
-            }
+            Some(_) | None => Some(self.cluster.slowest_request()?.to_string()),
         }
     }
 

@@ -47,7 +47,7 @@ use crate::plan::{
     Timeout, WorkloadRef,
 };
 use crate::ui::{Progress, Written};
-use crate::view::{AddFlags, Screen, json, plan};
+use crate::view::{Screen, json, plan};
 use crate::{phrase, planner};
 
 /// The most reasons in one sentence. A forged journal can cause any number of them.
@@ -508,15 +508,14 @@ impl Change<'_> {
 
     fn print_dry_run(
         &self,
-        shown: &(impl serde::Serialize + AddFlags + Clone),
+        shown: &impl serde::Serialize,
         draw: impl Fn(&Screen) -> String,
     ) -> Result<(), Failure> {
-        let mut document = shown.clone();
-        document.add_flags(self.context.ui.flags());
+        let flags = self.context.ui.flags();
         let text = match self.args.output {
             None | Some(Format::Wide) => draw(&self.context.ui.screen()),
-            Some(Format::Json) => json::document(&document).map_err(unexpected)?,
-            Some(Format::Yaml) => json::yaml_document(&document).map_err(unexpected)?,
+            Some(Format::Json) => json::document(shown, flags).map_err(unexpected)?,
+            Some(Format::Yaml) => json::yaml_document(shown, flags).map_err(unexpected)?,
         };
         let (Written::All | Written::ReaderGone) = self.context.ui.print(&text)?;
         self.context.records.has_printed_plan.set(true);
@@ -625,7 +624,7 @@ impl Change<'_> {
             return Ok(());
         }
         let mut confirmations = plans.iter().flat_map(|plan| &plan.confirmations);
-        if confirmations.any(Confirmation::is_about_node_off) {
+        if confirmations.any(|confirmation| confirmation.is_about_node_off) {
             return Err(Failure::refused("no terminal to confirm on")
                 .hint("if the node is certainly powered off, pass --yes --allow node-off"));
         }
@@ -650,7 +649,10 @@ impl Change<'_> {
         if matches!(consent, Consent::Flag) {
             return Ok(());
         }
-        for Confirmation { statement, word } in words {
+        for Confirmation {
+            statement, word, ..
+        } in words
+        {
             self.require_word(
                 &format!("{statement}: type {word} to confirm {place}"),
                 &word,

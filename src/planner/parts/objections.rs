@@ -107,6 +107,7 @@ pub(crate) fn node_off_confirmation(node: &str) -> Confirmation {
     Confirmation {
         statement: format!("node/{node} is powered off, and nothing runs on it"),
         word: node.to_owned(),
+        is_about_node_off: true,
     }
 }
 

@@ -35,7 +35,6 @@ use crate::plan::{
 };
 use crate::planner::parts::downtime::{self, Downtime, Work};
 use crate::planner::parts::draft::Draft;
-use crate::planner::parts::helper;
 use crate::planner::parts::objections::node_off_unconfirmed;
 use crate::planner::{Refusal, START_TIMEOUT, Situation};
 pub(in crate::planner) use cleanup::check_node_stable;
@@ -185,7 +184,7 @@ pub fn migrate(
     }
 
     let notes = [retained_notes, notes].concat();
-    let mut plan = Plan {
+    let plan = Plan {
         summary: Summary::of_clients(summary),
         notes,
         cleanup_notes,
@@ -193,10 +192,6 @@ pub fn migrate(
         max_downtime,
         ..situation.plan(id, now, goal, accepted)
     };
-    if is_rebuild {
-        let fill = helper::plan_fill(situation, pod_name);
-        plan.caveats.extend(fill.caveat);
-    }
     Ok(downtime.plan(Draft::new(plan), work))
 }
 
