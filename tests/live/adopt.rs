@@ -224,3 +224,59 @@ fn redis_in_a_crash_loop_adopts_a_volume() {
     namespace.until_field("pod/db-0", last_exit, "1");
     take_over(&namespace, &Single::REDIS, ": Redis 7");
 }
+
+/// The shell passes no signal on, so only the plan saves the keys.
+#[test]
+fn redis_behind_a_shell_has_its_unsaved_keys_after_the_undo() {
+    let redis = Single::REDIS;
+    let namespace = beside_former_deployment("adopt-unsaved", &redis);
+    uninstall(&namespace);
+    let behind_shell = [
+        (
+            "args: []",
+            "args: [sh, -c, 'redis-server --dir /data --protected-mode no; echo ended']",
+        ),
+        (
+            "containers:",
+            "terminationGracePeriodSeconds: 10\n      containers:",
+        ),
+    ];
+    namespace.start(&edited(&redis.manifest(), &behind_shell), "db", 1);
+    let query = |statement| redis.query(&namespace, Single::PASSWORD, statement);
+    query("for id = 1, 500 do redis.call('set', id, id) end");
+
+    take_over(&namespace, &redis, ": Redis 7");
+    namespace.changes(&["undo", "db", "--yes"]);
+    assert_eq!(query("return redis.call('dbsize')"), "500");
+}
+
+#[test]
+fn adopted_data_that_does_not_start_is_repaired_and_given_back() {
+    let namespace = seeded("adopt-crash");
+    namespace.sql(
+        "db-0",
+        "ALTER SYSTEM SET shared_preload_libraries = 'missing'",
+    );
+    uninstall(&namespace);
+    namespace.start(
+        &workload("postgres-alone").replace("db-data", "new-data"),
+        "db",
+        1,
+    );
+
+    let failed = namespace.stateful(&["adopt", "db-0", "--from", "pvc/db-data", "--yes"]);
+    assert!(
+        failed.code == 5 && failed.stderr.contains("missing"),
+        "{failed:?}"
+    );
+    namespace.follow("db", "missing");
+    assert!(has_table(&namespace, "db-0"));
+
+    let (_, rest) = failed
+        .stderr
+        .rsplit_once("stateful undo")
+        .expect("the way back");
+    let arguments = rest.split(['`', '\n']).next().unwrap_or_default();
+    namespace.type_line(&format!("kubectl stateful undo{arguments}"));
+    assert!(!has_table(&namespace, "db-0"));
+}

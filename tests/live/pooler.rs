@@ -253,7 +253,7 @@ fn no_transaction_fails_in_an_exchange_or_the_restart_of_a_primary_in_place() {
 }
 
 #[test]
-fn no_transaction_fails_in_the_restart_of_an_only_member() {
+fn no_transaction_fails_in_the_restart_or_migration_of_an_only_member() {
     let namespace = Namespace::new("pooled-alone");
     namespace.apply(
         "{apiVersion: v1, kind: Service, metadata: {name: db-rw}, spec: {selector: {app: db}, \
@@ -263,6 +263,9 @@ fn no_transaction_fails_in_the_restart_of_an_only_member() {
     start_pooler(&namespace, &[]);
     without_an_error(&namespace, || {
         namespace.changes(&["restart", "db", "--yes"]).stdout
+    });
+    without_an_error(&namespace, || {
+        namespace.changes(&["migrate", "db-0", "--yes"]).stdout
     });
     assert_restored(&namespace);
 }

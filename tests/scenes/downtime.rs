@@ -53,8 +53,9 @@ fn a_pooler_is_paused_while_its_primary_is_migrated() {
     let mut scene = with_pool("db-0.db", "transaction");
     scene.install_mover();
     scene.cluster(|cluster| cluster.make_node("node-4"));
-    assert!(stage(&scene, "migrate db-0", "pausePoolers").contains("pause PgBouncer in web"));
-    assert!(stage(&scene, "migrate db-0", "resumePoolers").contains("resume PgBouncer in web"));
+    let in_place = "migrate db-0 --allow downtime";
+    assert!(stage(&scene, in_place, "pausePoolers").contains("pause PgBouncer in web"));
+    assert!(stage(&scene, in_place, "resumePoolers").contains("resume PgBouncer in web"));
     assert_eq!(stage(&scene, "migrate db-1", "pausePoolers"), "[]");
 }
 

@@ -13,8 +13,8 @@ use crate::analyze::tests::build::{mk_service, mk_volume, now};
 use crate::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES, POD_NAME_LABEL};
 use crate::engine::AcceptedLoss;
 use crate::model::{
-    Allow, ClaimName, Objection, Overrides, PodName, ServicePort, Snapshot, StorageClass,
-    VolumeSource, keeper_name,
+    Allow, ClaimName, CsiDriver, CsiNode, Objection, Overrides, PodName, ServicePort, Snapshot,
+    StorageClass, VolumeSource, keeper_name,
 };
 use crate::plan::{
     DowntimeStage, JournalEntry, JournalEvent, Plan, RestartKind, Run, RunId, Strategy,
@@ -36,6 +36,8 @@ const STAGES: [DowntimeStage; 13] = [
     DowntimeStage::Rejoin,
     DowntimeStage::CleanUp,
 ];
+
+const DRIVER: &str = "disk.example.com";
 
 type Planned = Result<Plan, Vec<Objection>>;
 type Command = fn(&Case) -> Planned;
@@ -67,7 +69,10 @@ const COMMANDS: [(&str, Command); 12] = [
 
 #[test]
 fn each_stage_of_each_command_has_steps_or_a_reason() {
-    let cases: Vec<Case> = scenes().iter().map(Case::new).collect();
+    let cases: Vec<Case> = scenes()
+        .into_iter()
+        .map(|scene| Case::new(&with_privileges(scene)))
+        .collect();
     let mut table = String::new();
     for (command, plan) in COMMANDS {
         let mut rows: BTreeMap<String, Vec<&str>> = BTreeMap::new();
@@ -116,6 +121,25 @@ fn row(planned: &Planned) -> String {
     let line =
         |(group, stages): (String, Vec<String>)| format!("    {group:25}{}", stages.join(" "));
     groups.into_iter().map(line).join("\n")
+}
+
+/// Adds the answers without which a server is not asked to write its files.
+fn with_privileges(mut scene: Scene) -> Scene {
+    for output in &mut scene.outputs {
+        let pod = output.pod.to_string();
+        let answer = match scene.engine.name {
+            "postgres" => recorded(&format!("postgres/15/healthy-{pod}.json"))
+                .replacen('{', r#"{"is_superuser": true, "#, 1),
+            "redis" => recorded(&format!("redis/7.0.15/healthy-{pod}.txt")).replace(
+                "== end",
+                "== dir\ndir\n/var/lib/postgresql/data\n\
+                 == dbfilename\ndbfilename\ndump.rdb\n== next-start\nsame\n== end",
+            ),
+            _ => continue,
+        };
+        *output = probe_stdout(&pod, scene.engine.name, &answer);
+    }
+    scene
 }
 
 fn failed_postgres() -> Scene {
@@ -184,8 +208,17 @@ impl Case {
     fn with_network_volumes(&self) -> Self {
         let mut case = self.clone();
         for volume in &mut case.snapshot.volumes {
-            "disk.example.com".clone_into(&mut volume.source);
+            DRIVER.clone_into(&mut volume.source);
             volume.node_terms.clear();
+        }
+        for node in &case.snapshot.nodes {
+            case.snapshot.csi_nodes.push(CsiNode {
+                meta: node.meta.clone(),
+                drivers: vec![CsiDriver {
+                    name: DRIVER.to_owned(),
+                    limit: None,
+                }],
+            });
         }
         case
     }

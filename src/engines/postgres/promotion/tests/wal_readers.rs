@@ -50,20 +50,19 @@ fn every_method_prepares_the_archive_and_the_slots_before_the_pause() {
         physical("barman", true, "0/1000000"),
     );
     let exchange = plan(&scene, METHODS.exchange, Some(member_server("db-0")));
+    let expected = [
+        "create replication slot barman on db-1",
+        "wait until db-1 has the WAL for slot barman",
+        "wait for db-0 to archive its WAL",
+    ];
     for steps in [
         step_descriptions(&plan(&scene, METHODS.switchover, None)),
         step_descriptions(&plan(&scene, METHODS.election, None)),
-        step_descriptions(&exchange),
     ] {
-        assert_eq!(
-            steps[..3],
-            [
-                "create replication slot barman on db-1",
-                "wait until db-1 has the WAL for slot barman",
-                "wait for db-0 to archive its WAL",
-            ]
-        );
+        assert_eq!(steps[..3], expected);
     }
+    // An exchange stops the primary, and each stop waits for the archive.
+    assert_eq!(step_descriptions(&exchange)[..2], expected[..2]);
 
     let demote: Vec<String> = exchange
         .details

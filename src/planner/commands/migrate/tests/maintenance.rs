@@ -80,12 +80,20 @@ fn allocation_is_enabled_again_before_the_plan_waits_for_ready_pods() {
         "it rejoins before its pod is ready"
     );
     let is_member = ["db-2 has rejoined the cluster"];
-    assert_eq!(describe_checks(&plan.step(10).unwrap().ensures), is_member);
+    assert_eq!(
+        describe_checks(&plan.step(10).unwrap().ensures),
+        [
+            "db-2 is scheduled on node-4",
+            "db-2 can start",
+            is_member[0]
+        ]
+    );
     assert_eq!(
         describe_checks(&plan.step(11).unwrap().ensures),
         [
             "allocation of replicas is enabled",
             "cluster health is green",
+            "db-2 can start",
             "db-2 is ready on node-4",
             "3 pods are ready"
         ]
@@ -95,11 +103,7 @@ fn allocation_is_enabled_again_before_the_plan_waits_for_ready_pods() {
     assert_eq!(describe_undo(plan.step(4).unwrap()), is_member);
     assert_eq!(
         describe_undo(plan.step(3).unwrap()),
-        [
-            "allocation of replicas is enabled",
-            "cluster health is green",
-            "3 pods are ready"
-        ]
+        ["allocation of replicas is enabled",]
     );
 }
 
@@ -112,11 +116,16 @@ fn allocation_is_enabled_again_if_nothing_is_copied() {
     );
     assert_eq!(
         describe_checks(&plan.step(3).unwrap().ensures),
-        ["spec.replicas is 3", "db-2 has rejoined the cluster"]
+        [
+            "pod/db-2 is deleted",
+            "spec.replicas is 3",
+            "db-2 can start",
+            "db-2 has rejoined the cluster"
+        ]
     );
     let last = describe_checks(&plan.step(4).unwrap().ensures);
     assert_eq!(
-        last[2..],
+        last[3..],
         [
             "db-2 is ready on a node other than node-3, with pv-2 attached there",
             "spec.replicas is 3",

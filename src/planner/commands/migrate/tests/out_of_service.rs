@@ -102,7 +102,7 @@ fn a_node_without_heartbeat_is_tainted_once_its_name_was_typed() {
             .iter()
             .all(|check| check.required_reads().everything && check.required_reads().attachments)
     );
-    let Check::Pod(_, PodIs::Reattached { from, volumes, .. }) = &plan.step(1).unwrap().ensures[0]
+    let Check::Pod(_, PodIs::Reattached { from, volumes, .. }) = &plan.step(1).unwrap().ensures[1]
     else {
         panic!("{plan:?}")
     };

@@ -144,7 +144,7 @@ fn a_member_whose_volumes_are_reattached_is_only_evicted() {
         .map(ToString::to_string)
         .collect();
     assert_eq!(
-        until[..3],
+        until[1..4],
         [
             "db-2 is ready on a node other than node-3, with pv-2 attached there",
             "spec.replicas is 3",
@@ -197,7 +197,7 @@ fn only_the_wait_for_volumes_reads_attachments() {
     );
     let mounted = network(|cluster| cluster.snapshot.attachments.clear());
     let plan = plan_migration(&mounted, "db-2", &Migrate::default()).unwrap();
-    let followed = &plan.step(2).unwrap().ensures[0];
+    let followed = &plan.step(2).unwrap().ensures[1];
     assert_eq!(
         followed.to_string(),
         "db-2 is ready on a node other than node-3",
@@ -560,7 +560,7 @@ fn a_pinned_volume_is_copied_and_the_other_one_is_reattached() {
     );
     assert_eq!(relocation.claims[0].bytes, 20 * GIB);
     let wait = plan.steps().nth_back(1).expect("a wait");
-    let Check::Pod(_, PodIs::Reattached { to, volumes, .. }) = &wait.ensures[0] else {
+    let Check::Pod(_, PodIs::Reattached { to, volumes, .. }) = &wait.ensures[1] else {
         panic!("{:?}", wait.ensures)
     };
     assert_eq!(
@@ -568,7 +568,7 @@ fn a_pinned_volume_is_copied_and_the_other_one_is_reattached() {
         (Some("node-4"), "pv-2")
     );
     assert!(matches!(
-        wait.ensures[1],
+        wait.ensures[2],
         Check::Member(_, MemberIs::RunningOn { .. })
     ));
     let notes = Text::join(&plan.notes, "; ").without_flags();

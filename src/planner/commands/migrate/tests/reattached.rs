@@ -9,7 +9,7 @@ use crate::planner::runs::checks::judge;
 
 /// The check that a plan for db-2 waits for.
 fn check(plan: &Plan) -> Check {
-    plan.step(2).unwrap().ensures[0].clone()
+    plan.step(2).unwrap().ensures[1].clone()
 }
 
 fn verdict_after(change: impl FnOnce(&mut TestCluster)) -> Verdict {

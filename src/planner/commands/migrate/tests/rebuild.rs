@@ -78,7 +78,11 @@ fn a_replica_starts_empty_on_another_node() {
         .collect();
     assert_eq!(
         until,
-        ["db-2 is ready on node-4", "db-2 replicates from its master"]
+        [
+            "db-2 can start",
+            "db-2 is ready on node-4",
+            "db-2 replicates from its master"
+        ]
     );
     assert_eq!(
         plan.step(1).unwrap().effect.to_string(),
@@ -306,6 +310,7 @@ fn a_member_on_a_dead_node_is_rebuilt_without_eviction() {
             "force-delete",
             "Reserve",
             "Swap",
+            "wait",
             "wait",
             "Finalize"
         ],
