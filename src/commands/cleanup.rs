@@ -6,7 +6,7 @@ use k8s_openapi::api::core::v1::{ConfigMap, Node, PersistentVolume, PersistentVo
 use serde_json::json;
 
 use super::Context;
-use super::change::{Change, ChangeArgs, accept, run_id};
+use super::change::{ChangeArgs, accept, run_id};
 use super::engine_args::EngineArgs;
 use super::journal_args::journal_failure;
 use super::migrate::find_target;
@@ -21,7 +21,7 @@ use crate::model::{
     kept_claim, relocation_taint_value, split_ordinal,
 };
 use crate::phrase::{Text, kubectl, text};
-use crate::plan::{Origin, Run, WorkloadRef};
+use crate::plan::{Run, WorkloadRef};
 use crate::planner::{self, Cleanup};
 
 /// Arguments of `cleanup`.
@@ -70,16 +70,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         return Err(with_leftovers(nothing_left, &name, context, cluster).await?);
     }
     let probe_timeout = args.engine.probe_timeout();
-    let change = Change {
-        context,
-        cluster,
-        args: &args.change,
-        unverified: false,
-        probe_timeout,
-        snapshot: false,
-        supersedes: None,
-        origin: Origin::Own,
-    };
+    let change = args.change.begin(context, cluster, probe_timeout);
     let input = PlanInput {
         attachments: true,
         ..args.engine.plan_input(&name)

@@ -23,7 +23,7 @@ use crate::model::{
     DATABASE_ANNOTATION, Namespace, Obstacle, PodName, Snapshot, Workload, WorkloadName,
 };
 use crate::phrase::{kubectl, list, text};
-use crate::plan::{Origin, Plan, RequiredReads, RollingRestart, Timeout, WorkloadRef};
+use crate::plan::{Plan, RequiredReads, RollingRestart, Timeout, WorkloadRef};
 use crate::planner::Situation;
 
 /// The flags of every command that makes a plan.
@@ -47,14 +47,9 @@ impl PlanArgs {
         let unverified = self.unverified;
         let probe_timeout = self.engine.probe_timeout();
         Change {
-            context,
-            cluster,
-            args: &self.change,
             unverified,
-            probe_timeout,
             snapshot: self.snapshot,
-            supersedes: None,
-            origin: Origin::Own,
+            ..self.change.begin(context, cluster, probe_timeout)
         }
     }
 }

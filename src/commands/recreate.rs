@@ -22,7 +22,7 @@ use crate::model::{
     Manifests, Namespace, SetSpecs, Severity, Snapshot, Workload, WorkloadName, new_labels,
 };
 use crate::phrase::{Text, few, kubectl, text};
-use crate::plan::{Origin, Plan, SetChange, WorkloadRef};
+use crate::plan::{Plan, SetChange, WorkloadRef};
 use crate::planner::recreate::{self as planner, Recreate};
 use crate::view::{self, Screen};
 
@@ -71,16 +71,11 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     let cluster = &Cluster::connect(&context.connect).await?;
     let (namespace, manifests) =
         context.decode_manifests(documents, cluster.default_namespace())?;
+    let probe_timeout = args.engine.probe_timeout();
     let job = Job {
         change: &Change {
-            context,
-            cluster,
-            args: &args.change,
             unverified: args.unverified,
-            probe_timeout: args.engine.probe_timeout(),
-            snapshot: false,
-            supersedes: None,
-            origin: Origin::Own,
+            ..args.change.begin(context, cluster, probe_timeout)
         },
         args: &args,
         namespace: &namespace,

@@ -19,8 +19,7 @@ use crate::failure::{Failure, FailureKind};
 use crate::journal::{self, JournalLocation, Journals, StoredRun, StoredRuns};
 use crate::phrase::{self, kubectl, text};
 use crate::plan::{
-    Consent, Drain, Goal, Origin, Plan, Run, RunStatus, Sequence, Stage, Timeout, VolumeChoice,
-    WorkloadRef,
+    Consent, Drain, Goal, Plan, Run, RunStatus, Sequence, Stage, Timeout, VolumeChoice, WorkloadRef,
 };
 use crate::ui::{Ui, Written};
 use crate::view::plan::{self, Detail};
@@ -132,16 +131,7 @@ enum HistoryFormat {
 pub async fn resume(args: ResumeArgs, context: &Context) -> Result<(), Failure> {
     let ResumeArgs { allow, args } = args;
     let cluster = Cluster::connect(&context.connect).await?;
-    let change = Change {
-        context,
-        cluster: &cluster,
-        args: &args.change,
-        unverified: false,
-        probe_timeout: args.probe_timeout(),
-        snapshot: false,
-        supersedes: None,
-        origin: Origin::Own,
-    };
+    let change = args.change.begin(context, &cluster, args.probe_timeout());
     let mut journals =
         open_journals(&args.names, &args.change.journal_args, context, &cluster).await?;
     let result = Box::pin(resume_selected(&change, &args, &allow, &mut journals)).await;
@@ -341,16 +331,7 @@ pub async fn undo(args: UndoArgs, context: &Context) -> Result<(), Failure> {
         args,
     } = args;
     let cluster = Cluster::connect(&context.connect).await?;
-    let change = Change {
-        context,
-        cluster: &cluster,
-        args: &args.change,
-        unverified: false,
-        probe_timeout: args.probe_timeout(),
-        snapshot: false,
-        supersedes: None,
-        origin: Origin::Own,
-    };
+    let change = args.change.begin(context, &cluster, args.probe_timeout());
     let mut journals =
         open_journals(&args.names, &args.change.journal_args, context, &cluster).await?;
     // The lookup fails for a deleted StatefulSet that only `resume` can create again.

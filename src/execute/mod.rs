@@ -626,11 +626,13 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         let is_due = self
             .roles_checked
             .is_none_or(|stopwatch| stopwatch.elapsed() > ROLES_KNOWN_FOR.unsigned_abs());
-        if is_due && let Some(phase) = self.plan.phase_of(index) {
-            phase.invariants_after_resume.clone()
-        } else {
-            Vec::new()
+        if !is_due {
+            return Vec::new();
         }
+        let phases = self.plan.governing_phases(index);
+        phases
+            .flat_map(|phase| phase.invariants_after_resume.clone())
+            .collect()
     }
 
     /// Sends the effect until it is applied or refused.

@@ -613,6 +613,15 @@ impl Plan {
         }
     }
 
+    /// Creates the plan of its undo, still without steps.
+    pub fn empty_undo(&self, id: RunId, now: Timestamp) -> Self {
+        let of = self.id.clone();
+        Self {
+            made_at: now,
+            ..self.sibling(id, Goal::Undo { of })
+        }
+    }
+
     /// Whether it lists an objection under this rule as overridden.
     pub fn accepts(&self, rule: Rule) -> bool {
         self.overrides().allows(rule)

@@ -5,7 +5,7 @@ use std::ops::{Range, RangeInclusive};
 
 use serde::{Deserialize, Serialize};
 
-use super::{Check, DowntimeStage, Pause, Paused, Plan, Step, Timeout, Undo};
+use super::{Check, DowntimeStage, Pause, Paused, Plan, Step, Timeout, Undo, VolumeChoice};
 use crate::model::{PodName, Rule};
 use crate::phrase::Text;
 
@@ -268,9 +268,19 @@ impl Plan {
                 checks.extend_from_slice(&earlier.ensures);
             }
         }
-        if let Some(phase) = self.phase_of(index) {
+        for phase in self.governing_phases(index) {
             checks.extend_from_slice(&phase.invariants);
         }
         checks
+    }
+
+    /// The phases whose invariants apply to a step: usually only its own. With `--volume new`, a
+    /// member restarts once more, so those from before its first start apply until the end.
+    pub fn governing_phases(&self, index: usize) -> impl Iterator<Item = &Phase> {
+        let swap = self
+            .point_of_no_return()
+            .filter(|swap| *swap < index && self.volume == Some(VolumeChoice::New));
+        let steps = std::iter::once(index).chain(swap);
+        steps.filter_map(|step| self.phase_of(step))
     }
 }

@@ -18,8 +18,8 @@ mod situation;
 use crate::model::Objection;
 use crate::plan::Timeout;
 pub use commands::migrate::{
-    Cleanup, Migrate, Strategy, choose_volume, cleanup, members_with_leftovers, migrate,
-    migration_state, successor,
+    Cleanup, Migrate, Strategy, cleanup, members_with_leftovers, migrate, migration_state,
+    successor,
 };
 pub use commands::promote::checks::check_failover_permitted;
 pub use commands::promote::recover::{Position, Source, positions};

@@ -86,6 +86,25 @@ pub struct ChangeArgs {
 }
 
 impl ChangeArgs {
+    /// A change with only these flags.
+    pub(super) fn begin<'a>(
+        &'a self,
+        context: &'a Context,
+        cluster: &'a Cluster,
+        probe_timeout: Option<Timeout>,
+    ) -> Change<'a> {
+        Change {
+            context,
+            cluster,
+            args: self,
+            unverified: false,
+            probe_timeout,
+            snapshot: false,
+            supersedes: None,
+            origin: Origin::Own,
+        }
+    }
+
     fn detail(&self) -> plan::Detail {
         if self.output == Some(Format::Wide) {
             plan::Detail::Checks

@@ -36,7 +36,8 @@ impl Change<'_> {
     ) -> Result<(), Failure> {
         let ui = &self.context.ui;
         let footprint = run.footprint();
-        let mut plan = planner::choose_volume(run.plan.clone(), volume);
+        let mut plan = run.plan.clone();
+        plan.volume = volume.or(plan.volume);
         plan.probe_timeout = self.probe_timeout.or(plan.probe_timeout);
         let scope = accept(
             overrides,

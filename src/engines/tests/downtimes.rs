@@ -128,8 +128,11 @@ fn with_privileges(mut scene: Scene) -> Scene {
     for output in &mut scene.outputs {
         let pod = output.pod.to_string();
         let answer = match scene.engine.name {
-            "postgres" => recorded(&format!("postgres/15/healthy-{pod}.json"))
-                .replacen('{', r#"{"is_superuser": true, "#, 1),
+            "postgres" => recorded(&format!("postgres/15/healthy-{pod}.json")).replacen(
+                '{',
+                r#"{"is_superuser": true, "#,
+                1,
+            ),
             "redis" => recorded(&format!("redis/7.0.15/healthy-{pod}.txt")).replace(
                 "== end",
                 "== dir\ndir\n/var/lib/postgresql/data\n\

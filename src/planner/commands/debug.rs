@@ -173,13 +173,7 @@ pub fn restore(
     now: Timestamp,
 ) -> Plan {
     let member = &target.member;
-    let mut plan = run.plan.sibling(
-        id,
-        Goal::Undo {
-            of: run.plan.id.clone(),
-        },
-    );
-    plan.made_at = now;
+    let mut plan = run.plan.empty_undo(id, now);
     plan.summary = Summary::of_clients(outage(situation, member, "its files are restored"));
     plan.notes
         .push(deletion_note(situation, target, &run.plan.id));

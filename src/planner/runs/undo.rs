@@ -169,17 +169,10 @@ fn reverse(
     let roles_known = run
         .restored_primary()
         .map(|pod| Check::Roles(RolesHave::NoUnknownExcept(vec![pod.clone()])));
-    let plan = run.plan.sibling(
-        id,
-        Goal::Undo {
-            of: run.plan.id.clone(),
-        },
-    );
     let plan = Plan {
-        made_at: now,
         unverified: run.plan.unverified,
         notes,
-        ..plan
+        ..run.plan.empty_undo(id, now)
     };
     let phase = Phase {
         invariants_after_resume: Vec::from_iter(roles_known),
@@ -257,15 +250,7 @@ pub fn way_back(run: &Run, id: RunId, now: Timestamp) -> Option<Plan> {
         return None;
     }
 
-    let empty = Plan {
-        made_at: now,
-        ..run.plan.sibling(
-            id,
-            Goal::Undo {
-                of: run.plan.id.clone(),
-            },
-        )
-    };
+    let empty = run.plan.empty_undo(id, now);
 
     // The candidate of a failover has the only data that works, and the failed primary stays
     // fenced.

@@ -14,7 +14,7 @@ use crate::phrase::{Text, bytes, kubectl, quantity, text};
 use crate::plan::{
     AppliedWhen, Check, Effect, MemberIs, NewVolume, ObjectRef, Outage, Pause, Phase,
     RelocatedClaim, Relocation, RelocationNode, Reversal, SetHas, Stage, Step, Timeout, Undo,
-    UndoRules, When,
+    UndoRules,
 };
 use crate::planner::Situation;
 use crate::planner::parts::downtime::{Downtime, Start, Work};
@@ -196,21 +196,9 @@ fn work(
     let replicas = Check::Set(SetHas::Replicas(situation.workload.replicas));
     let rules = Phase::default().relying_on([replicas.clone()]);
 
-    let copy = rules.with([
-        stage_step(
-            Stage::Protect,
-            relocation,
-            undo_by(Stage::Unprotect, relocation),
-            API_STAGE_TIMEOUT,
-        ),
-        stage_step(
-            Stage::Prepare,
-            relocation,
-            undo_by(Stage::Discard, relocation),
-            PREPARE_TIMEOUT,
-        ),
-        step(Stage::Copy, undone_by_discard, COPY_TIMEOUT),
-    ]);
+    let mut copy = rules.with(create_volumes(relocation));
+    copy.steps
+        .push(step(Stage::Copy, undone_by_discard, COPY_TIMEOUT));
 
     // Cordon only after the copy: a pod that restarts during the copy must be able to return to its
     // node.
@@ -340,6 +328,16 @@ pub(super) fn relocate(stage: Stage, relocation: &Relocation) -> Effect {
     }
 }
 
+/// Protects the old volumes, and creates the new ones.
+pub(super) fn create_volumes(relocation: &Relocation) -> [Step; 2] {
+    let unprotect = undo_by(Stage::Unprotect, relocation);
+    let discard = undo_by(Stage::Discard, relocation);
+    [
+        stage_step(Stage::Protect, relocation, unprotect, API_STAGE_TIMEOUT),
+        stage_step(Stage::Prepare, relocation, discard, PREPARE_TIMEOUT),
+    ]
+}
+
 /// Builds the step for a stage. Stages detect their own progress, so they are idempotent.
 pub(super) fn stage_step(
     stage: Stage,
@@ -347,15 +345,7 @@ pub(super) fn stage_step(
     undo: Undo,
     timeout: Timeout,
 ) -> Step {
-    Step {
-        when: When::Always,
-        requires: Vec::new(),
-        effect: relocate(stage, relocation),
-        applied_when: AppliedWhen::Idempotent,
-        ensures: Vec::new(),
-        undo,
-        timeout,
-    }
+    Step::idempotent(relocate(stage, relocation), undo, timeout)
 }
 
 /// Binds the PVCs to the new volumes. This is the point of no return: once the member is scheduled

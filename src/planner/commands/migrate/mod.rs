@@ -31,7 +31,7 @@ pub use crate::plan::Strategy;
 use crate::plan::{
     AppliedWhen, Check, Confirmation, CopyOptions, Effect, Goal, MemberIs, NextNode, NodeIs,
     ObjectRef, OnFailure, Outage, Phase, Plan, Returns, RolesHave, RunId, SafeTo, Step,
-    StoppedMember, Summary, Timeout, Undo, UndoRules, VolumeChange, VolumeChoice, When,
+    StoppedMember, Summary, Timeout, Undo, UndoRules, VolumeChange, When,
 };
 use crate::planner::parts::downtime::{self, Downtime, Work};
 use crate::planner::parts::draft::Draft;
@@ -215,32 +215,6 @@ fn stopped(
         stopped.is_working = !move_kind.node_off;
     }
     stopped
-}
-
-/// Applies `--volume` to a run that is resumed. A member that gets its copy back restarts once
-/// more, so the checks before its first start apply until the end.
-pub fn choose_volume(mut plan: Plan, volume: Option<VolumeChoice>) -> Plan {
-    plan.volume = volume.or(plan.volume);
-    let swap = plan
-        .point_of_no_return()
-        .and_then(|step| plan.phase_of(step))
-        .cloned();
-    if let Some(swap) = swap
-        && plan.volume == Some(VolumeChoice::New)
-    {
-        for later in plan
-            .phases
-            .iter_mut()
-            .skip_while(|phase| **phase != swap)
-            .skip(1)
-        {
-            later.invariants.extend(swap.invariants.clone());
-            later
-                .invariants_after_resume
-                .extend(swap.invariants_after_resume.clone());
-        }
-    }
-    plan
 }
 
 /// The phase that evicts a member. A member that may be the primary starts again only if no other

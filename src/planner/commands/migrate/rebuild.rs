@@ -2,7 +2,7 @@
 //! resyncs from the other members.
 
 use super::copy::{
-    API_STAGE_TIMEOUT, PREPARE_TIMEOUT, build_relocation, guard_sources, hold_steps,
+    API_STAGE_TIMEOUT, build_relocation, create_volumes, guard_sources, hold_steps,
     neighbour_notes, relocate, stage_step, undo_by,
 };
 use super::{
@@ -207,20 +207,7 @@ pub(super) fn plan_rebuild(
         prepare.push(helper::delete_step(pod));
     }
 
-    prepare.extend([
-        stage_step(
-            Stage::Protect,
-            relocation,
-            undo_by(Stage::Unprotect, relocation),
-            API_STAGE_TIMEOUT,
-        ),
-        stage_step(
-            Stage::Prepare,
-            relocation,
-            undo_by(Stage::Discard, relocation),
-            PREPARE_TIMEOUT,
-        ),
-    ]);
+    prepare.extend(create_volumes(relocation));
     prepare.extend(fill.before.clone());
     if let Some(clone) = &fill.clone {
         prepare.extend(helper::steps(

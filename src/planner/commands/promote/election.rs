@@ -5,14 +5,10 @@ use super::phases::{self, only_primaries};
 use super::{Planning, fence};
 use crate::engine::{ElectionDetails, MemberServer, PromotionRequest};
 use crate::model::{Objection, PodName, Rule};
-use crate::plan::{Goal, Phase, Plan, Step, Undo};
+use crate::plan::{Phase, Plan, Step, Undo};
 use crate::planner::Situation;
 use crate::planner::parts::clients::plan_routing;
-use crate::planner::parts::configuration::Settings;
-use crate::planner::parts::consumers::{self, NextLog};
-use crate::planner::parts::draft::Draft;
 use crate::planner::parts::fence::{fence_step, set_fence, volumes_to_fence};
-use crate::planner::parts::pooler::PoolerPause;
 
 /// Whether such a failover manager runs in this database.
 pub(super) fn is_needed(situation: &Situation<'_>) -> bool {
@@ -53,20 +49,8 @@ impl Election {
             ..
         } = &self.parts;
         let details = &promotion.details;
-        let goal = Goal::Promote {
-            from: Some(from.clone()),
-            to: to.clone(),
-            failover: false,
-        };
-        let mut plan = self.parts.begin_plan(planning, goal)?;
         let is_deleted = |pod: &PodName| pod == from;
-        let poolers = PoolerPause::for_switchover(situation, from, is_deleted);
-        let settings = Settings::for_switchover(situation, from, to, is_deleted);
-        plan.interim_notes.extend_from_slice(&poolers.notes);
-        settings.announce(&mut plan);
-        plan.caveats
-            .extend(consumers::caveats(situation, from, NextLog::Other));
-        let mut draft = Draft::new(plan);
+        let (mut draft, poolers, settings) = self.parts.begin_switchover(planning, is_deleted)?;
 
         // Make the manager prefer the candidate, and keep the primary from starting again.
         let mut prepare = phases::rolling_back().with(promotion.before.clone());

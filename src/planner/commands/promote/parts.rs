@@ -10,8 +10,11 @@ use crate::phrase::{Text, kubectl, text};
 use crate::plan::{Goal, Plan};
 use crate::planner::Situation;
 use crate::planner::parts::clients::{ClientRouting, sessions_note};
-use crate::planner::parts::configuration::check_comparable;
+use crate::planner::parts::configuration::{Settings, check_comparable};
+use crate::planner::parts::consumers::{self, NextLog};
+use crate::planner::parts::draft::Draft;
 use crate::planner::parts::members::member_server;
+use crate::planner::parts::pooler::PoolerPause;
 use crate::planner::parts::role_reset;
 
 /// The inputs of a plan. `Details` is what the engine adds for one method.
@@ -124,6 +127,34 @@ impl<Details> PlanParts<Details> {
             unreachable: self.unreachable.clone(),
             ..planning.empty_plan(goal)
         })
+    }
+
+    /// Begins the plan of a switchover in place, with its parts for poolers and settings.
+    /// `is_deleted` tells whether the plan deletes a pod.
+    ///
+    /// # Errors
+    /// As [`Self::begin_plan`].
+    pub(super) fn begin_switchover(
+        &self,
+        planning: &Planning<'_>,
+        is_deleted: impl Fn(&PodName) -> bool,
+    ) -> Result<(Draft, PoolerPause, Settings), Vec<Objection>> {
+        let situation = planning.situation;
+        let Self { from, to, .. } = self;
+        let goal = Goal::Promote {
+            from: Some(from.clone()),
+            to: to.clone(),
+            failover: false,
+        };
+        let poolers = PoolerPause::for_switchover(situation, from, &is_deleted);
+        let settings = Settings::for_switchover(situation, from, to, &is_deleted);
+
+        let mut plan = self.begin_plan(planning, goal)?;
+        plan.interim_notes.extend_from_slice(&poolers.notes);
+        settings.announce(&mut plan);
+        plan.caveats
+            .extend(consumers::caveats(situation, from, NextLog::Other));
+        Ok((Draft::new(plan), poolers, settings))
     }
 }
 

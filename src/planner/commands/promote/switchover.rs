@@ -6,14 +6,10 @@ use super::parts::{PlanParts, ask_engine};
 use super::phases::{self, Promoted, only_primaries};
 use crate::engine::{MemberServer, PromotionRequest, Redirect, SwitchoverDetails};
 use crate::model::{Objection, PodName};
-use crate::plan::{Check, Effect, Goal, Phase, Plan, RolesHave, SafeTo};
+use crate::plan::{Check, Effect, Phase, Plan, RolesHave, SafeTo};
 use crate::planner::Situation;
 use crate::planner::parts::clients::plan_routing;
-use crate::planner::parts::configuration::Settings;
-use crate::planner::parts::consumers::{self, NextLog};
-use crate::planner::parts::draft::Draft;
 use crate::planner::parts::fence::REQUEST_TIMEOUT;
-use crate::planner::parts::pooler::PoolerPause;
 
 /// See [`Method::Switchover`](super::Method::Switchover).
 pub struct Switchover {
@@ -49,20 +45,8 @@ impl Switchover {
             ..
         } = &self.parts;
         let details = &promotion.details;
-        let goal = Goal::Promote {
-            from: Some(from.clone()),
-            to: to.clone(),
-            failover: false,
-        };
-        let mut plan = self.parts.begin_plan(planning, goal)?;
         let is_deleted = |pod: &PodName| promotion.deletes_pod(pod);
-        let poolers = PoolerPause::for_switchover(situation, from, is_deleted);
-        let settings = Settings::for_switchover(situation, from, to, is_deleted);
-        plan.interim_notes.extend_from_slice(&poolers.notes);
-        settings.announce(&mut plan);
-        plan.caveats
-            .extend(consumers::caveats(situation, from, NextLog::Other));
-        let mut draft = Draft::new(plan);
+        let (mut draft, poolers, settings) = self.parts.begin_switchover(planning, is_deleted)?;
 
         // Some engines can hand the role back themselves. Their plans have no point of no return.
         let is_final = phases::has_point_of_no_return(&promotion.promote);
