@@ -6,6 +6,7 @@ use tokio::time::Instant;
 
 use super::Context;
 use super::change::{Change, not_confirmed, run_id};
+use super::journal_args::resume_hint;
 use super::plan_input::{PlanArgs, PlanInput, find_member, find_workload};
 use crate::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES};
 use crate::cluster::{Cluster, ClusterError};
@@ -137,6 +138,13 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         }
     }
 
+    // A journal that cannot be read fails the change.
+    let awaits_repair = journals
+        .runs()
+        .await
+        .is_ok_and(|found| found.unfinished().is_some());
+    let resume = resume_hint(&journals.workload, journals.location);
+
     context.shell.command.replace(Some(command));
     let build_plan = async || {
         let snapshot = input.read(context, cluster, &criteria).await?;
@@ -155,6 +163,12 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         if lacks_quota || failure.kind == FailureKind::Stopped {
             failure.hints.extend(alternatives);
         }
+    }
+
+    if result.is_ok() && awaits_repair {
+        context
+            .ui
+            .hint(&text!("an earlier run is unfinished: {}", resume));
     }
 
     // kubectl has reported the exit code.

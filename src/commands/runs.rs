@@ -263,7 +263,13 @@ fn paused_sequence(found: &StoredRuns) -> Option<&Run> {
     if found.unfinished().is_some() {
         return None;
     }
-    let latest = found.readable().next_back()?;
+    // The repair of a member does not end the sequence that has stopped at it.
+    let before_repair = found
+        .readable()
+        .rfind(|run| run.plan.debug_target().is_none());
+    let latest = before_repair
+        .filter(|run| run.status() == RunStatus::Abandoned)
+        .or(found.readable().next_back())?;
     if latest.plan.part_of.is_none() || matches!(latest.status(), RunStatus::Undone { .. }) {
         return None;
     }

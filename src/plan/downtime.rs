@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{JournalEvent, Plan, Progress, Run};
+use super::{Check, JournalEvent, MemberIs, Plan, Progress, Run};
 use crate::model::PodName;
 
 /// The member that a plan takes down.
@@ -131,7 +131,18 @@ impl Plan {
     }
 
     /// The stopped member, if this step waits for it to start or to serve.
-    pub fn member_starting_in(&self, step: usize) -> Option<&PodName> {
+    fn member_starting_in(&self, step: usize) -> Option<&PodName> {
+        // An undo that only reverses steps has no stages.
+        if self.is_undo() && self.stopped.is_none() {
+            let step = self.step(step)?;
+            return step.requires.iter().chain(&step.ensures).find_map(|check| {
+                let Check::Member(member, MemberIs::NotFailing) = check else {
+                    return None;
+                };
+                Some(member)
+            });
+        }
+
         let stopped = self.stopped.as_ref()?;
         let stage = self.phase_of(step)?.stage?;
         (DowntimeStage::Start..=DowntimeStage::Rejoin)
@@ -149,6 +160,13 @@ impl Run {
             return None;
         };
         self.plan.member_starting_in(step)
+    }
+
+    /// The member that has not started, if it has saved settings which only this run applies.
+    pub fn member_without_settings(&self) -> Option<&PodName> {
+        let restore = self.plan.first_step_of(DowntimeStage::RestoreSettings)?;
+        self.member_not_started()
+            .filter(|_| self.progress(restore) != Progress::Done)
     }
 
     /// Whether the run has done its work on the stopped member, which may be running again.

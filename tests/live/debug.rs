@@ -1,7 +1,8 @@
 //! Shells on the volumes of a stopped member.
 
 use crate::support::{
-    Database, Namespace, POSTGRES, Running, enable_snapshots, eventually, plain_set, proves,
+    Database, Namespace, POSTGRES, Running, Single, edited, enable_snapshots, eventually,
+    plain_set, proves,
 };
 
 /// One member with generated configuration, which crashes while its volume has the file `broken`.
@@ -140,4 +141,43 @@ fn a_replica_stays_down_after_a_lost_shell_until_resume_has_opened_another() {
         resumed.combined()
     );
     assert_eq!(db.assert_healthy("a shell on a replica"), "db-0");
+}
+
+#[test]
+fn unsaved_settings_survive_a_failed_start_in_a_restart_and_in_the_undo_of_a_migration() {
+    let redis = Single::REDIS;
+    let namespace = Namespace::new("debug-settings");
+    let start = "args: [sh, -c, 'test ! -e /data/broken && exec redis-server --dir /data \
+                 --protected-mode no']";
+    redis.start(
+        &namespace,
+        &edited(&redis.manifest(), &[("args: []", start)]),
+    );
+    let shell = |script| namespace.exec("db-0", &["sh", "-ec", script]).ok();
+    shell("redis-cli config set maxmemory 77000000");
+
+    for commands in [
+        &["restart db"][..],
+        &["migrate db-0", "undo db --volume old"],
+    ] {
+        shell("touch /data/broken");
+        for command in commands {
+            let failed = namespace.stateful(&Vec::from_iter(command.split(' ').chain(["--yes"])));
+            assert!(
+                failed.code == 5 && failed.stderr.contains("stateful debug db-0"),
+                "{failed:?}"
+            );
+        }
+        let repaired = namespace.type_line(&format!(
+            "kubectl stateful debug db-0 -n {} -- rm /data/broken",
+            namespace.name
+        ));
+        assert!(repaired.contains("stateful resume db"), "{repaired}");
+        namespace.changes(&["resume", "db", "--yes"]);
+
+        assert!(shell("redis-cli config get maxmemory").contains("77000000"));
+        assert_eq!(shell("ls /data").trim(), "dump.rdb");
+        redis.assert_serves(&namespace, Single::PASSWORD);
+    }
+    namespace.changes(&["cleanup", "db", "--yes", "--allow", "data-loss"]);
 }

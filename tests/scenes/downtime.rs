@@ -144,7 +144,20 @@ fn only_member() -> Scene {
 
 #[test]
 fn a_restarted_member_that_does_not_start_can_be_repaired() {
-    fail_and_repair(&only_member(), "restart db-0");
+    let scene = only_member();
+    let failed = fail_and_repair(&scene, "restart db-0");
+    follow(&scene, &failed, "resume");
+}
+
+#[test]
+fn an_undo_whose_member_does_not_start_continues_after_the_repair() {
+    let scene = only_member();
+    let own = volume(&scene);
+    scene.cluster(|cluster| cluster.crashing_pod = Some("db-0"));
+    run(&scene, "migrate db-0 --to node-4").expect_exit(5);
+    let failed = fail_and_repair(&scene, "undo db --volume old");
+    follow(&scene, &failed, "resume");
+    assert_eq!(volume(&scene), own);
 }
 
 #[test]

@@ -57,6 +57,15 @@ impl Change<'_> {
         failure
     }
 
+    /// For a run that ends before its member has started.
+    pub(super) fn warn_of_lost_settings(&self, run: &Run) {
+        if let Some(member) = run.member_without_settings() {
+            self.context.ui.warn(&format!(
+                "{member} has LOST its unsaved configuration: set that again once it runs"
+            ));
+        }
+    }
+
     async fn read_pod(&self, plan: &Plan, member: &PodName) -> Option<Pod> {
         let reads = RequiredReads {
             pods: true,

@@ -22,7 +22,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use self::recovery::{should_conclude, should_roll_back};
+use self::recovery::{should_close, should_conclude, should_roll_back};
 pub(super) use self::rolling::Rolling;
 pub(super) use self::sequence::{Next, Runs, unless_interrupted};
 pub(super) use self::trust::warn_foreign;
@@ -492,7 +492,7 @@ impl Change<'_> {
                     .await
                     .map_err(continues);
             }
-            Err(StopReason::Failed { why, .. }) if run.has_nothing_to_revert() => self
+            Err(StopReason::Failed { why, .. }) if should_close(&run) => self
                 .close_failed_restart(&run, &why, journals)
                 .await
                 .map_err(continues),

@@ -809,6 +809,16 @@ pub(super) fn should_roll_back(run: &Run, stop: &StopReason) -> bool {
     }
 }
 
+/// Whether a restart that has failed is ended. It stays open while `resume` has saved settings to
+/// apply, unless it is a rollout, whose repair is another rollout.
+pub(super) fn should_close(run: &Run) -> bool {
+    let is_rollout = run
+        .plan
+        .rolling()
+        .is_some_and(|rolling| rolling.kind.is_rollout());
+    run.has_nothing_to_revert() && (is_rollout || run.member_without_settings().is_none())
+}
+
 /// Whether a run that has stopped has achieved its goal, and only failed to bring a member back.
 pub(super) fn should_conclude(run: &Run, stop: &StopReason) -> bool {
     let (StopReason::Failed { step, .. } | StopReason::Interrupted { step, .. }) = stop else {
@@ -912,6 +922,7 @@ impl Change<'_> {
         journals: &Journals<'_>,
     ) -> Result<(), Failure> {
         close(run, JournalEvent::Abandoned, journals).await?;
+        self.warn_of_lost_settings(run);
         let effect = if run.plan.goal == Goal::Resize(Resized::Volumes) {
             "PVC was changed"
         } else {
@@ -976,6 +987,7 @@ impl Change<'_> {
             .await?;
         }
 
+        self.warn_of_lost_settings(run);
         let ui = &self.context.ui;
         let state = if run.plan.goal == Goal::Resize(Resized::Volumes) {
             "volumes cannot shrink, and no others are expanded"

@@ -6,6 +6,7 @@
 //! The shell is a step, so the lock is renewed while it is open. An undo writes the copy of the
 //! files back in place, which needs no rights on PVs.
 
+use itertools::Itertools;
 use jiff::Timestamp;
 
 use super::restart::check_single_member;
@@ -211,6 +212,13 @@ pub fn restore(
     let overwrite = while_down(member, target.effect(DebugStage::Restore), undo);
     work.while_down = vec![Phase::of([overwrite]), release(member)];
     work.start = Some(start(situation, member));
+    // The copy also has the files that the preparation of the run has left.
+    let phases = run.plan.phases.iter();
+    let prepared = phases.filter(|phase| phase.stage == Some(DowntimeStage::Prepare));
+    let tidy = prepared
+        .flat_map(|phase| &phase.steps)
+        .filter_map(Step::reversed);
+    work.afterwards.push(Phase::of(tidy.dedup()));
     plan.interim_notes = stop_notes(situation, member);
     downtime.plan(Draft::new(plan), work)
 }

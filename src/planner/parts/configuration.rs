@@ -310,7 +310,7 @@ impl Settings {
         settings
     }
 
-    /// For a member that starts with files in which an earlier run has saved its settings.
+    /// For a member that starts with other files, in which an earlier run may have saved settings.
     pub(crate) fn restoring(
         situation: &Situation<'_>,
         member: &PodName,

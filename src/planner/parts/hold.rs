@@ -2,7 +2,7 @@
 
 use crate::analyze::start_failure;
 use crate::model::{PodManagement, PodName, Snapshot};
-use crate::plan::{AppliedWhen, Check, Effect, Step, Undo};
+use crate::plan::{AppliedWhen, Check, Effect, MemberIs, Step, Undo};
 use crate::planner::{START_TIMEOUT, Situation};
 
 /// Holds a member before its pod is stopped. The undo waits for `rejoined_when`.
@@ -10,7 +10,7 @@ pub(crate) fn hold(member: &PodName, rejoined_when: Vec<Check>) -> Step {
     let undo = Undo::by(
         release(member).effect,
         AppliedWhen::Idempotent,
-        rejoined_when,
+        unless_failing(member, rejoined_when),
     );
     Step::idempotent(
         Effect::Hold {
@@ -19,6 +19,15 @@ pub(crate) fn hold(member: &PodName, rejoined_when: Vec<Check>) -> Step {
         undo,
         START_TIMEOUT,
     )
+}
+
+/// Ends a wait for these checks, if there are any, once the member cannot start.
+pub(crate) fn unless_failing(member: &PodName, mut checks: Vec<Check>) -> Vec<Check> {
+    let can_start = Check::Member(member.clone(), MemberIs::NotFailing);
+    if !checks.is_empty() && !checks.contains(&can_start) {
+        checks.push(can_start);
+    }
+    checks
 }
 
 /// Lets a member start, and does not wait for it.

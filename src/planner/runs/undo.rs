@@ -133,6 +133,7 @@ fn reverse(
         reversed.requires = undo_preconditions(step);
         reversed.requires.extend(still_replicating(run, index));
         reversed.requires.extend(claims_kept(run, step));
+        reversed.requires.extend(can_start(run, &reversed.effect));
         reversed.requires.extend(guards());
         reversed.timeout = step.timeout.max(MIN_STEP_TIMEOUT);
         steps.push(reversed);
@@ -179,6 +180,14 @@ fn reverse(
         ..Phase::of(steps)
     };
     (plan, phase)
+}
+
+/// The check that ends a command in the stopped member, if that waits for a server which crashes.
+fn can_start(run: &Run, effect: &Effect) -> Option<Check> {
+    let member = &run.plan.stopped.as_ref()?.name;
+    let has_stopped = run.progress(run.plan.stop_step()?) != Progress::Waiting;
+    let is_in_member = matches!(effect, Effect::Poll { pod, .. } if pod.name == member.0);
+    (has_stopped && is_in_member).then(|| Check::Member(member.clone(), MemberIs::NotFailing))
 }
 
 /// The pod of the candidate of an exchange, if an [`undo`] needs it and no new one could start.
@@ -278,8 +287,9 @@ pub fn way_back(run: &Run, id: RunId, now: Timestamp) -> Option<Plan> {
         let changes_candidate = step.effect.members().last() == Some(&candidate.as_str());
         if !keeps_down
             && !changes_candidate
-            && let Some(reversed) = step.reversed()
+            && let Some(mut reversed) = step.reversed()
         {
+            reversed.requires.extend(can_start(run, &reversed.effect));
             steps.push(reversed);
         }
     }

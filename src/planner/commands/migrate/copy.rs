@@ -277,7 +277,7 @@ fn work(
         requires: Vec::new(),
         while_serving: vec![copy],
         before_stop: vec![hold],
-        may_stop: may_stop(situation, member, target, false),
+        may_stop: may_stop(situation, member, target, downtime.is_drained()),
         stop: vec![eviction],
         while_down: vec![stopped.with(final_pass).relying_on([replicas]), swap],
         start: Some(start(situation, member, relocation, starting)),

@@ -38,7 +38,7 @@ pub(super) fn plan_reattach(
     start.has_rejoined = health::after_move(situation, member);
     let work = Work {
         before_stop: vec![Phase::of(cordon)],
-        may_stop: may_stop(situation, member, to, false),
+        may_stop: may_stop(situation, member, to, downtime.is_drained()),
         stop: vec![eviction_phase(situation, member, evict)],
         start: Some(start),
         ..Work::default()

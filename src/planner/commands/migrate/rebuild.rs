@@ -338,7 +338,7 @@ fn replace_running(
     }
     Work {
         before_stop: vec![hold],
-        may_stop: may_stop(situation, member, target, false),
+        may_stop: may_stop(situation, member, target, downtime.is_drained()),
         stop: vec![keeping_down(eviction)],
         while_down: vec![keeping_down(downtime_phase([reserve])), keeping_down(swap)],
         start: Some(start),

@@ -167,7 +167,8 @@ impl<'s> Downtime<'s> {
             Returns::Unchanged | Returns::Repaired | Returns::Later => {
                 Settings::for_restart(situation, &member)
             }
-            Returns::Replaced | Returns::Rebuilt | Returns::Exchanged => Settings::default(),
+            Returns::Replaced => Settings::restoring(situation, name, None),
+            Returns::Rebuilt | Returns::Exchanged => Settings::default(),
         };
         Self {
             situation,
@@ -180,7 +181,8 @@ impl<'s> Downtime<'s> {
         }
     }
 
-    /// Whether the member is out of service when its pod is stopped.
+    /// Whether the member is out of service when its pod is stopped. The preconditions of the drain
+    /// must accept that too, because it may be repeated.
     pub(crate) fn is_drained(&self) -> bool {
         self.drain.is_ok()
     }
@@ -206,6 +208,7 @@ impl<'s> Downtime<'s> {
     pub(crate) fn eviction(&self, pod: &ObjectRef, rules: Phase, stopped_when: Vec<Check>) -> Work {
         let set = self.situation.workload;
         let is_safe = |is_prepared| {
+            let is_prepared = is_prepared || self.is_drained();
             let pod = pod.clone();
             vec![
                 Check::Set(SetHas::Replicas(set.replicas)),
@@ -224,7 +227,7 @@ impl<'s> Downtime<'s> {
         };
         let stop = Step {
             when: When::UnlessApplied,
-            requires: is_safe(is_prepared || self.is_drained()),
+            requires: is_safe(is_prepared),
             effect,
             applied_when: AppliedWhen::Observed(Check::Pod(pod.clone(), PodIs::Terminating)),
             ensures: stopped_when,

@@ -100,7 +100,10 @@ fn allocation_is_enabled_again_before_the_plan_waits_for_ready_pods() {
     );
     // The undo in its order: the member returns to its node, rejoins, and then the setting is
     // restored.
-    assert_eq!(describe_undo(plan.step(4).unwrap()), is_member);
+    assert_eq!(
+        describe_undo(plan.step(4).unwrap()),
+        [is_member[0], "db-2 can start"]
+    );
     assert_eq!(
         describe_undo(plan.step(3).unwrap()),
         ["allocation of replicas is enabled",]
