@@ -36,6 +36,8 @@ pub struct Rebuild {
     pub note: Option<String>,
     /// Steps once the member is ready on its new volumes.
     pub after: Vec<Step>,
+    /// Whether these give it the settings that the primary has in memory.
+    pub copies_settings: bool,
     /// The engine's own check that the member has resynced, instead of the general one.
     pub resynced_when: Option<Check>,
 }

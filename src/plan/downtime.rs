@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Check, JournalEvent, MemberIs, Plan, Progress, Run};
+use super::{Check, JournalEvent, MemberIs, OnFailure, Plan, Progress, Run};
 use crate::model::PodName;
 
 /// The member that a plan takes down.
@@ -130,24 +130,27 @@ impl Plan {
         (stopped.returns == Returns::Exchanged).then_some(&stopped.name)
     }
 
-    /// The stopped member, if this step waits for it to start or to serve.
-    fn member_starting_in(&self, step: usize) -> Option<&PodName> {
-        // An undo that only reverses steps has no stages.
-        if self.is_undo() && self.stopped.is_none() {
-            let step = self.step(step)?;
-            return step.requires.iter().chain(&step.ensures).find_map(|check| {
-                let Check::Member(member, MemberIs::NotFailing) = check else {
-                    return None;
-                };
-                Some(member)
-            });
+    /// The member that the plan has stopped, if this step waits for it to start or to serve.
+    fn member_starting_in(&self, index: usize) -> Option<&PodName> {
+        let phase = self.phase_of(index)?;
+        if let Some(stage) = phase.stage
+            && (DowntimeStage::Start..=DowntimeStage::Rejoin).contains(&stage)
+        {
+            return Some(&self.stopped.as_ref()?.name);
+        }
+        // A failed primary that cannot rejoin is rebuilt.
+        if phase.on_failure == OnFailure::Conclude {
+            return None;
         }
 
-        let stopped = self.stopped.as_ref()?;
-        let stage = self.phase_of(step)?.stage?;
-        (DowntimeStage::Start..=DowntimeStage::Rejoin)
-            .contains(&stage)
-            .then_some(&stopped.name)
+        // Reversed steps and the return of the candidate of an exchange have no stage.
+        let step = self.step(index)?;
+        for check in step.requires.iter().chain(&step.ensures) {
+            if let Check::Member(member, MemberIs::NotFailing) = check {
+                return Some(member);
+            }
+        }
+        None
     }
 }
 
@@ -162,11 +165,11 @@ impl Run {
         self.plan.member_starting_in(step)
     }
 
-    /// The member that has not started, if it has saved settings which only this run applies.
-    pub fn member_without_settings(&self) -> Option<&PodName> {
-        let restore = self.plan.first_step_of(DowntimeStage::RestoreSettings)?;
+    /// The member that has not started, if the run still has steps of this stage for it.
+    pub fn member_awaiting(&self, stage: DowntimeStage) -> Option<&PodName> {
+        let step = self.plan.first_step_of(stage)?;
         self.member_not_started()
-            .filter(|_| self.progress(restore) != Progress::Done)
+            .filter(|_| self.progress(step) != Progress::Done)
     }
 
     /// Whether the run has done its work on the stopped member, which may be running again.

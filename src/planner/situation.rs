@@ -10,7 +10,7 @@ use crate::engines;
 use crate::model::{
     Accepted, Change, Claim, ClaimName, Command, ContainerName, ContainerSpec, Finding, Known,
     Namespace, Node, NodeName, Objection, Pod, PodName, ProbeOutput, RETAINED_LABEL, Resource,
-    Role, Snapshot, Topology, Uid, Volume, Workload, retained_for,
+    Role, Snapshot, Topology, Uid, Volume, VolumeName, Workload, retained_for,
 };
 use crate::phrase::{CommandLine, Text, kubectl};
 use crate::plan::{
@@ -422,20 +422,16 @@ impl<'a> Situation<'a> {
             let claim = self.snapshot.claims.iter().find(|claim| {
                 claim.meta.namespace == self.workload.meta.namespace && claim.meta.name == name.0
             });
-            let mut rebound = plan
-                .rebindings()
-                .flat_map(|(_, rebinding)| &rebinding.claims)
-                .filter(|rebound| rebound.name == name.0);
             claim.is_some_and(|claim| {
-                plan.claims
+                let has_existed = plan
+                    .claims
                     .iter()
-                    .any(|planned| planned.uid == claim.meta.uid)
-                    || rebound.any(|rebound| {
-                        claim
-                            .volume
-                            .as_ref()
-                            .is_some_and(|volume| volume.0 == rebound.to.name)
-                    })
+                    .any(|planned| planned.uid == claim.meta.uid);
+                has_existed
+                    || claim
+                        .volume
+                        .as_ref()
+                        .is_some_and(|volume| binds(plan, name, volume))
             })
         };
         !pod.claims.is_empty() && pod.claims.iter().all(|(_, name)| is_planned(name))
@@ -670,6 +666,15 @@ impl<'a> Situation<'a> {
             self.container,
         )
     }
+}
+
+/// Whether a plan binds a PVC to an existing PV: in an exchange, or in the undo of a migration.
+fn binds(plan: &Plan, claim: &ClaimName, volume: &VolumeName) -> bool {
+    let mut rebound = plan.rebindings().flat_map(|(_, step)| &step.claims);
+    let swap_back = plan.stage(Stage::SwapBack);
+    let mut returned = swap_back.iter().flat_map(|(_, step)| &step.claims);
+    rebound.any(|new| new.name == claim.0 && new.to.name == volume.0)
+        || returned.any(|old| old.claim.name == claim.0 && old.volume.name == volume.0)
 }
 
 /// Whether a plan copies the volumes of a member, and then runs a command in its new pod.

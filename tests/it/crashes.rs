@@ -338,11 +338,11 @@ fn damaged_and_newer_journals_are_refused() {
     let text = serde_json::to_string(&plan).unwrap();
     let run = Run::read(&text, "").unwrap();
     assert_eq!(run.plan, plan);
-    let newer = text.replacen("\"format\":5", "\"format\":6", 1);
+    let newer = text.replacen("\"format\":6", "\"format\":7", 1);
     let refused = Run::read(&newer, "").unwrap_err().to_string();
     assert_eq!(
         refused,
-        "the journal has format 6; this version reads only format 5"
+        "the journal has format 7; this version reads only format 6"
     );
     for end in 0..text.len() {
         assert!(Run::read(&text[..end], "").is_err(), "cut at {end}");

@@ -246,7 +246,14 @@ fn redis_behind_a_shell_has_its_unsaved_keys_after_the_undo() {
     query("for id = 1, 500 do redis.call('set', id, id) end");
 
     take_over(&namespace, &redis, ": Redis 7");
-    namespace.changes(&["undo", "db", "--yes"]);
+    namespace
+        .exec("db-0", &["redis-cli", "config", "set", "maxmemory", "77mb"])
+        .ok();
+    let undone = namespace.changes(&["undo", "db", "--yes"]).combined();
+    assert!(
+        undone.contains("LOST from the memory of db-0: maxmemory"),
+        "{undone}"
+    );
     assert_eq!(query("return redis.call('dbsize')"), "500");
 }
 

@@ -162,7 +162,8 @@ fn unsaved_settings_survive_a_failed_start_in_a_restart_and_in_the_undo_of_a_mig
     ] {
         shell("touch /data/broken");
         for command in commands {
-            let failed = namespace.stateful(&Vec::from_iter(command.split(' ').chain(["--yes"])));
+            let failed =
+                namespace.stateful(&command.split(' ').chain(["--yes"]).collect::<Vec<_>>());
             assert!(
                 failed.code == 5 && failed.stderr.contains("stateful debug db-0"),
                 "{failed:?}"

@@ -17,7 +17,7 @@ use crate::scene::Scene;
 /// The steps of one stage of the plan of a command, as JSON.
 #[track_caller]
 fn stage(scene: &Scene, command: &str, stage: &str) -> String {
-    let plan = scene.plan(&Vec::from_iter(command.split(' ')));
+    let plan = scene.plan(&command.split(' ').collect::<Vec<_>>());
     let phases = plan["phases"].as_array().unwrap().iter();
     let found = phases.filter(|phase| phase["stage"] == stage);
     found
@@ -88,11 +88,11 @@ fn cassandra_is_drained_for_a_migration_and_restarted_by_its_undo() {
     );
 }
 
-/// Runs a command after which db-0 crashes, and repairs that member as the screen says. Returns
+/// Runs a command after which a member crashes, and repairs it as the screen says. Returns
 /// that screen.
 #[track_caller]
-fn fail_and_repair(scene: &Scene, command: &str) -> Output {
-    scene.cluster(|cluster| cluster.crashing_pod = Some("db-0"));
+fn fail_and_repair(scene: &Scene, member: &'static str, command: &str) -> Output {
+    scene.cluster(|cluster| cluster.crashing_pod = Some(member));
     let failed = run(scene, command).expect_exit(5);
     assert!(failed.contains("exit code 7"), "{failed:?}");
 
@@ -115,7 +115,7 @@ fn fail_and_repair(scene: &Scene, command: &str) -> Output {
 
 #[track_caller]
 fn run(scene: &Scene, command: &str) -> Output {
-    scene.run(&Vec::from_iter(command.split(' ').chain(["--yes"])))
+    scene.run(&command.split(' ').chain(["--yes"]).collect::<Vec<_>>())
 }
 
 /// Types the last command with this verb on a screen.
@@ -145,7 +145,7 @@ fn only_member() -> Scene {
 #[test]
 fn a_restarted_member_that_does_not_start_can_be_repaired() {
     let scene = only_member();
-    let failed = fail_and_repair(&scene, "restart db-0");
+    let failed = fail_and_repair(&scene, "db-0", "restart db-0");
     follow(&scene, &failed, "resume");
 }
 
@@ -155,7 +155,7 @@ fn an_undo_whose_member_does_not_start_continues_after_the_repair() {
     let own = volume(&scene);
     scene.cluster(|cluster| cluster.crashing_pod = Some("db-0"));
     run(&scene, "migrate db-0 --to node-4").expect_exit(5);
-    let failed = fail_and_repair(&scene, "undo db --volume old");
+    let failed = fail_and_repair(&scene, "db-0", "undo db --volume old");
     follow(&scene, &failed, "resume");
     assert_eq!(volume(&scene), own);
 }
@@ -164,7 +164,7 @@ fn an_undo_whose_member_does_not_start_continues_after_the_repair() {
 fn adopted_data_that_does_not_start_can_be_repaired_and_given_back() {
     let scene = beside_released_volume();
     let own = volume(&scene);
-    let failed = fail_and_repair(&scene, "adopt db-0 --from pv/old");
+    let failed = fail_and_repair(&scene, "db-0", "adopt db-0 --from pv/old");
     assert_eq!(volume(&scene), "old");
     follow(&scene, &failed, "undo");
     assert_eq!(volume(&scene), own);
@@ -178,11 +178,18 @@ fn a_migration_or_an_exchange_goes_either_way_after_the_repair_of_its_member() {
             (one_local_volume(), "promote db --to 1"),
         ] {
             let own = volume(&scene);
-            let failed = fail_and_repair(&scene, command);
+            let failed = fail_and_repair(&scene, "db-0", command);
             // The run still blocks all other commands.
             run(&scene, "restart db-0").expect_exit(6);
             follow(&scene, &failed, verb);
             assert_eq!(volume(&scene) == own, verb == "undo");
         }
     }
+}
+
+#[test]
+fn the_candidate_of_an_exchange_can_be_repaired_too() {
+    let scene = one_local_volume();
+    let failed = fail_and_repair(&scene, "db-1", "promote db --to 1");
+    follow(&scene, &failed, "resume");
 }

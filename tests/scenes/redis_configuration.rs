@@ -23,12 +23,16 @@ fn redis(sections: &'static str, entries: &'static str) -> Scene {
     scene
 }
 
-pub(crate) fn answer(call: &Call, sections: &str, entries: &str) -> Option<Answer> {
+fn state(call: &Call, sections: &str) -> String {
     let files = "== dir\ndir\n/data\n== dbfilename\ndbfilename\ndump.rdb\n";
-    let mut state = recorded(&format!("redis/7.0.15/healthy-{}.txt", call.pod))
+    recorded(&format!("redis/7.0.15/healthy-{}.txt", call.pod))
         .replace("10.102.131.9", "10.0.0.2")
         .replace("10.102.129.9", "10.0.0.3")
-        .replace("== end", &format!("{files}{sections}== end"));
+        .replace("== end", &format!("{files}{sections}== end"))
+}
+
+pub(crate) fn answer(call: &Call, sections: &str, entries: &str) -> Option<Answer> {
+    let mut state = state(call, sections);
     if call.argv[2].contains("== configuration") {
         state += "\n== configuration\n";
         if call.ordinal() == 0 {
@@ -317,4 +321,20 @@ fn both_kinds_of_switchover_name_the_script_cache() {
         shown.contains("NOT carried over: the script cache"),
         "{shown:?}"
     );
+}
+
+#[test]
+fn a_rebuild_names_the_values_that_the_replica_loses() {
+    let scene = redis(AS_STARTED, IN_MEMORY);
+    scene.exec(|_, call| {
+        let mut state = state(call, AS_STARTED);
+        if call.argv[2].contains("== configuration") {
+            state = format!("{state}\n== configuration\n{IN_MEMORY}== end\n");
+        }
+        prints(state)
+    });
+    let plan = scene
+        .run(&["rebuild", "redis-2", "--dry-run"])
+        .expect_exit(0);
+    assert!(plan.contains("LOST from the memory of redis-2"), "{plan:?}");
 }

@@ -7,7 +7,7 @@ use crate::failure::Failure;
 use crate::journal::Journals;
 use crate::model::{ContainerName, Pod, PodName};
 use crate::phrase::{Quote, Text, kubectl, text};
-use crate::plan::{Plan, RequiredReads, Returns, Run, Stage};
+use crate::plan::{DowntimeStage, Plan, RequiredReads, Returns, Run, Stage};
 use crate::planner::debug::failed_container;
 
 /// The lines of the log that are shown for a member that crashes.
@@ -59,7 +59,7 @@ impl Change<'_> {
 
     /// For a run that ends before its member has started.
     pub(super) fn warn_of_lost_settings(&self, run: &Run) {
-        if let Some(member) = run.member_without_settings() {
+        if let Some(member) = run.member_awaiting(DowntimeStage::RestoreSettings) {
             self.context.ui.warn(&format!(
                 "{member} has LOST its unsaved configuration: set that again once it runs"
             ));

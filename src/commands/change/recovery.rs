@@ -14,9 +14,9 @@ use crate::journal::{Journals, RunJournal};
 use crate::model::{Objection, Overrides, PodName, Rule, Snapshot, WayOut};
 use crate::phrase::{Text, kubectl, text};
 use crate::plan::{
-    AdoptionStage, Confirmation, Consent, Drain, Effect, Goal, JournalEvent, OUTDATED_DATA_LOSS,
-    OnFailure, OnInterruption, Plan, Progress, ReboundClaim, RequiredReads, Resized, Run,
-    RunStatus, Stage, VolumeChoice, WorkloadRef,
+    AdoptionStage, Confirmation, Consent, DowntimeStage, Drain, Effect, Goal, JournalEvent,
+    OUTDATED_DATA_LOSS, OnFailure, OnInterruption, Plan, Progress, ReboundClaim, RequiredReads,
+    Resized, Run, RunStatus, Stage, VolumeChoice, WorkloadRef,
 };
 use crate::planner;
 use crate::view::{Screen, foreign, plan};
@@ -810,13 +810,15 @@ pub(super) fn should_roll_back(run: &Run, stop: &StopReason) -> bool {
 }
 
 /// Whether a restart that has failed is ended. It stays open while `resume` has saved settings to
-/// apply, unless it is a rollout, whose repair is another rollout.
+/// apply or poolers to resume, unless it is a rollout, whose repair is another rollout.
 pub(super) fn should_close(run: &Run) -> bool {
     let is_rollout = run
         .plan
         .rolling()
         .is_some_and(|rolling| rolling.kind.is_rollout());
-    run.has_nothing_to_revert() && (is_rollout || run.member_without_settings().is_none())
+    let awaits = |stage| run.member_awaiting(stage).is_some();
+    let is_needed = awaits(DowntimeStage::RestoreSettings) || awaits(DowntimeStage::ResumePoolers);
+    run.has_nothing_to_revert() && (is_rollout || !is_needed)
 }
 
 /// Whether a run that has stopped has achieved its goal, and only failed to bring a member back.

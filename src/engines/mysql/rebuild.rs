@@ -213,6 +213,7 @@ fn clone(
         rebuild.after.push(uninstall);
     }
     rebuild.after.extend(configure_copy(answers, primary, name));
+    rebuild.copies_settings = true;
     Ok(rebuild)
 }
 

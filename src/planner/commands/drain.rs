@@ -599,5 +599,5 @@ pub fn evict(
     let mut draft = Draft::new(situation.plan(id, now, goal, departure.accepted.clone()));
     let node = ObjectRef::of(&situation.node(row.node.as_ref()?)?.meta);
     draft.require([Check::Node(node, NodeIs::Cordoned(true))]);
-    replace(situation, stopped, draft)
+    replace(situation, &stopped, draft)
 }

@@ -316,14 +316,11 @@ impl Settings {
         member: &PodName,
         restore: Option<Step>,
     ) -> Self {
-        let mut settings = Self {
+        Self {
             restore,
+            caveats: Vec::from_iter(lost_from_memory(situation, member)),
             ..Self::default()
-        };
-        if !is_server_down(situation, member) {
-            settings.caveats = restart_caveats(situation, member, false);
         }
-        settings
     }
 
     /// For a primary and a replica that change roles. `is_deleted` tells whether the plan deletes
@@ -550,16 +547,13 @@ pub(crate) fn failover_caveat(situation: &Situation<'_>, to: &PodName) -> Option
     is_queried.then(|| "settings and access rules are not compared".to_owned())
 }
 
-pub(crate) fn restart_caveats(
-    situation: &Situation<'_>,
-    member: &PodName,
-    is_awaited: bool,
-) -> Vec<String> {
-    caveats_of_start(
-        situation,
-        member,
-        &Volatile::of(situation, member, is_awaited),
-    )
+pub(crate) fn restart_caveats(situation: &Situation<'_>, member: &PodName) -> Vec<String> {
+    caveats_of_start(situation, member, &Volatile::of(situation, member, true))
+}
+
+/// Names the entries that a member loses if it starts with other files.
+pub(crate) fn lost_from_memory(situation: &Situation<'_>, member: &PodName) -> Option<String> {
+    Volatile::of(situation, member, false).caveat(member)
 }
 
 fn caveats_of_start(

@@ -26,7 +26,7 @@ use crate::planner::commands::scale::objections;
 use crate::planner::parts::downtime::{Downtime, Start, Work};
 use crate::planner::parts::fence::{move_to_volumes, set_fence};
 use crate::planner::parts::objections::{HAS_COPY, check_other_copies, node_off_confirmation};
-use crate::planner::parts::{clients, helper, rejoined};
+use crate::planner::parts::{clients, configuration, helper, rejoined};
 
 /// Reasons not to start a member with empty volumes.
 pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Objection> {
@@ -561,6 +561,9 @@ fn notes(
         ));
     }
 
+    if !fill.copies_settings {
+        notes.extend(configuration::lost_from_memory(situation, pod).map(Text::from));
+    }
     if !member.is_absent {
         notes.push(text!(
             "settings that only {pod} has on its volume, such as a replication delay, are not kept"

@@ -103,7 +103,7 @@ fn configuration_caveats(situation: &Situation<'_>, actions: &[Action]) -> Vec<S
     for action in actions {
         let found = if let Action::Restart { pod, .. } = action {
             restarted.push(pod);
-            restart_caveats(situation, pod, true)
+            restart_caveats(situation, pod)
         } else if let Action::Switchover { from, to: Some(to) } = action {
             let restart = if restarted.contains(&to) {
                 CandidateRestart::Earlier

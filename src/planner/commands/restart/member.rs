@@ -38,7 +38,7 @@ pub(super) fn plan(
     };
     replace(
         situation,
-        stopped,
+        &stopped,
         Draft::new(situation.plan(id, now, goal, Vec::new())),
     )
 }
@@ -46,7 +46,7 @@ pub(super) fn plan(
 /// Plans the downtime in which only the pod of a member is replaced; `None` if it has no pod.
 pub(in crate::planner) fn replace(
     situation: &Situation<'_>,
-    stopped: StoppedMember,
+    stopped: &StoppedMember,
     mut draft: Draft,
 ) -> Option<Plan> {
     let member = &stopped.name;
