@@ -36,6 +36,8 @@ pub(in crate::engines::redis) enum PromotionCheck {
         id: String,
         minimum: String,
         process: String,
+        /// `yes` or `no` at that time. The file of a server that has stopped appending is stale.
+        appendonly: String,
     },
     MostAdvanced {
         from: String,
@@ -140,6 +142,7 @@ pub(super) fn has_data(member: &MemberServer, server: &Server) -> Check {
         id,
         minimum,
         process,
+        appendonly: if server.has_aof { "yes" } else { "no" }.to_owned(),
     }
     .of(pod, format!("{pod} has its data"))
 }
@@ -239,7 +242,8 @@ impl Condition for PromotionCheck {
                 id,
                 minimum,
                 process,
-            } => judge_has_data(pod, server, id, minimum, process, all),
+                appendonly,
+            } => judge_has_data(pod, server, id, minimum, process, appendonly == "yes", all),
             Self::Loaded { minimum } => judge_loaded(pod, server, minimum),
             Self::MostAdvanced { from } => judge_most_advanced(probed, server, from, all),
             Self::HighestOffset { discarded } => judge_highest_offset(probed, discarded, all),
@@ -477,6 +481,7 @@ fn judge_has_data(
     id: &str,
     minimum: &str,
     process: &str,
+    had_aof: bool,
     probed_pods: &ProbedPods<'_>,
 ) -> Verdict {
     let offsets = probed_pods
@@ -490,7 +495,8 @@ fn judge_has_data(
             .as_ref()
             .is_some_and(|(previous, end)| previous == id && Some(*end) > newest);
     let is_same_process = server.run_id.as_deref() == Some(process);
-    let has_loaded_aof = server.has_aof && server.keys.value().is_some_and(|keys| *keys > 0);
+    let has_loaded_aof =
+        had_aof && server.has_aof && server.keys.value().is_some_and(|keys| *keys > 0);
     if is_same_process || has_history || has_loaded_aof {
         return Verdict::Passes;
     }
@@ -581,6 +587,7 @@ mod tests {
             id: String::new(),
             minimum: "7".to_owned(),
             process: String::new(),
+            appendonly: String::new(),
         };
         let reported = PromotionCheck::ReportedAsMaster {
             sentinel: None,
