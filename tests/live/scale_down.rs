@@ -197,6 +197,13 @@ fn the_slots_of_a_cascading_standby_are_dropped(namespace: &Namespace) {
     proves("undo creates both slots again, and waits until the standby streams");
 }
 
+/// The lag of one moment proves nothing: autovacuum may just have written.
+#[track_caller]
+fn assert_receives_wal(namespace: &Namespace, pod: &str) {
+    let status = namespace.sql(pod, "SELECT status FROM pg_stat_wal_receiver");
+    assert_eq!(status.trim(), "streaming");
+}
+
 fn a_removed_standby_is_added_again(namespace: &Namespace) {
     let (down, up) = (
         ["scale-down", "db", "--by", "1", "--yes"],
@@ -213,7 +220,7 @@ fn a_removed_standby_is_added_again(namespace: &Namespace) {
         ],
     );
     namespace.changes(&[&up[..], &["--allow", "split-brain"]].concat());
-    assert!(streams(row(&namespace.report("db", &[]), "db-2")));
+    assert_receives_wal(namespace, "db-2");
     assert_eq!(slots(namespace), "db_1 db_2");
     eventually("the new row on db-2", || {
         match namespace.sql("db-2", "SELECT count(*) FROM kept").trim() {
@@ -239,7 +246,7 @@ fn a_removed_standby_is_added_again(namespace: &Namespace) {
             .contains("stateful promote db --to db-0")
     );
     namespace.changes(&["promote", "db", "--to", "db-0", "--yes"]);
-    assert!(streams(row(&namespace.report("db", &[]), "db-2")));
+    assert_receives_wal(namespace, "db-2");
     proves(
         "after kubectl scale, status names the missing slot, and the suggested repair makes the \
          standby stream",

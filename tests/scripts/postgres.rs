@@ -71,6 +71,14 @@ pub(crate) fn sql(set: &StatefulSet, ordinal: usize, statement: &str) -> String 
         .to_owned()
 }
 
+/// The effect that prepares the primary to start as a standby.
+fn configure_standby<Details>(promotion: &Promotion<Details>) -> &Effect {
+    let mut effects = promotion.before.iter().map(|step| &step.effect);
+    effects
+        .rfind(|effect| matches!(effect, Effect::Pipe { .. }))
+        .unwrap()
+}
+
 /// Starts a StatefulSet with a table of 100 rows.
 pub(crate) fn start_with_data() -> StatefulSet {
     start_version_with_data(&POSTGRES)
@@ -162,9 +170,8 @@ fn read_only_volume_leaves_the_primary_in_place() {
     let mut set = start_with_data();
     let promotion = set.plan_switchover(0, 1, SwitchoverPath::Fast);
     set.remount_read_only("/var/lib/postgresql/data");
-    let last = promotion.before.last().unwrap();
     assert!(
-        set.apply(&last.effect)
+        set.apply(configure_standby(&promotion))
             .unwrap_err()
             .contains("Read-only file system")
     );
@@ -331,9 +338,7 @@ fn old_recovery_target_does_not_promote_the_old_primary() {
         "ALTER SYSTEM SET recovery_target_action = 'promote'",
     );
     let promotion = set.plan_switchover(0, 1, SwitchoverPath::Safe);
-    let refusal = set
-        .apply(&promotion.before.last().unwrap().effect)
-        .unwrap_err();
+    let refusal = set.apply(configure_standby(&promotion)).unwrap_err();
     assert!(
         refusal.contains("remove recovery_target_time from"),
         "{refusal}"
@@ -716,6 +721,8 @@ fn switchover_and_failover_work_without_root_and_with_tls_required() {
     assert_eq!(data_loss(&promotion).transactions, Known::Value(3));
     let rejoin = set.run_failover(1, &promotion).unwrap();
     assert_eq!(set.rejoin(1, &rejoin).unwrap(), "rewound");
+    // Under an fsGroup, each new pod needs this from an init container.
+    set.pods[1].sh("chmod 600 $PGDATA/../tls.key");
     set.wait_until_all_replicate_from(0);
 }
 
@@ -747,7 +754,7 @@ fn a_candidate_without_the_shutdown_checkpoint_is_not_promoted() {
 fn a_connection_string_from_a_compromised_candidate_must_be_hexadecimal() {
     let set = start_with_data();
     let promotion = set.plan_switchover(0, 1, SwitchoverPath::Fast);
-    let Effect::Pipe { into, .. } = &promotion.before.last().unwrap().effect else {
+    let Effect::Pipe { into, .. } = configure_standby(&promotion) else {
         panic!("{:?}", promotion.before)
     };
     let argv = argv(&into.operation);

@@ -305,7 +305,7 @@ pub(super) fn hold_steps(relocation: &Relocation, rejoined_when: Vec<Check>) -> 
     let allow_return = Undo::by(
         relocate(Stage::AllowReturn, relocation),
         AppliedWhen::Idempotent,
-        rejoined_when,
+        hold::unless_failing(&relocation.member, rejoined_when),
     );
     vec![
         stage_step(Stage::Cordon, relocation, allow_return, START_TIMEOUT),
