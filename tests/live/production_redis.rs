@@ -65,7 +65,8 @@ fn a_switchover_during_a_rewrite_of_the_aof_loses_no_key() {
     let oracle = start(&namespace, &[slow]);
     let fill = "for n = 1, 2000 do redis.call('SET', 'bulk:' .. n, string.rep(n, 5000)) end";
     oracle.query("redis-0", &format!("EVAL \"{fill}\" 0"));
-    let keys = oracle.query("redis-0", "DBSIZE");
+    // The traffic of the oracle adds keys of its own.
+    let count = r#"EVAL "return #redis.call('KEYS', 'bulk:*')" 0"#;
 
     for (method, master) in [(Method::Exchange, "redis-0"), (Method::Service, "redis-1")] {
         for pod in ["redis-0", "redis-1"] {
@@ -76,7 +77,7 @@ fn a_switchover_during_a_rewrite_of_the_aof_loses_no_key() {
             ));
         }
         namespace.switch_over("redis", method);
-        assert_eq!(oracle.query(master, "DBSIZE"), keys);
+        assert_eq!(oracle.query(master, count), "2000");
         oracle.assert_same(&format!("{method:?}"));
     }
 }
