@@ -421,10 +421,11 @@ fn start_steps(
             ..delete_pod(situation, pod)
         }));
         steps.push(exchange.rebind(&name, false));
-        steps.push(Step {
-            ensures: starts,
-            ..hold::release(&name)
-        });
+        if starts.is_empty() {
+            steps.push(hold::release(&name));
+        } else {
+            steps.push(hold::start(&name, starts));
+        }
     } else if needs_new_pod(member, start) {
         let unfence = set_fence(&name, &situation.bound_volumes(&name), false);
         steps.push(Step {
