@@ -823,9 +823,7 @@ impl<'a> Confirmed<'a> {
     /// Whether a plan that was shown belongs to the current stage.
     fn is_due(&self, shown: &Plan) -> bool {
         match self.stage {
-            Stage::Switchovers => {
-                shown.goal.new_primary().is_some() || shown.goal == Goal::Snapshot
-            }
+            Stage::Switchovers => shown.new_primary().is_some() || shown.goal == Goal::Snapshot,
             Stage::Cordon => false,
             Stage::Evictions => matches!(shown.goal, Goal::Evict { .. } | Goal::Migrate { .. }),
         }

@@ -176,7 +176,7 @@ pub(super) fn with_last_resort(
         return failure.hint(abandon_hint(workload, location));
     }
     let plan = &run.plan;
-    if let Some(primary) = plan.goal.new_primary()
+    if let Some(primary) = plan.new_primary()
         && planner::way_back(run, plan.id.clone(), plan.made_at).is_some()
     {
         return failure.hint(text!(

@@ -263,7 +263,7 @@ impl RollingArgs {
                 .map_err(|error| super::journal_args::journal_failure(&error))?;
             rolling.last_promoted = runs
                 .last_promotion()
-                .and_then(|run| run.plan.goal.new_primary())
+                .and_then(|run| run.plan.new_primary())
                 .cloned();
         }
 

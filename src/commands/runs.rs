@@ -194,7 +194,7 @@ async fn resume_selected(
     };
     // A dry run has not finished the run, and a user who resumes an undo has not asked for further
     // changes.
-    let is_undo = matches!(run.plan.goal, Goal::Undo { .. });
+    let is_undo = run.plan.is_undo();
     if run.is_unfinished() && (!change.applies_changes() || is_undo) {
         return Ok(());
     }
@@ -267,9 +267,10 @@ fn paused_sequence(found: &StoredRuns) -> Option<&Run> {
     let before_repair = found
         .readable()
         .rfind(|run| run.plan.debug_target().is_none());
-    let latest = before_repair
-        .filter(|run| run.status() == RunStatus::Abandoned)
-        .or(found.readable().next_back())?;
+    let latest = match before_repair {
+        Some(run) if run.status() == RunStatus::Abandoned => run,
+        Some(_) | None => found.readable().next_back()?,
+    };
     if latest.plan.part_of.is_none() || matches!(latest.status(), RunStatus::Undone { .. }) {
         return None;
     }
@@ -363,7 +364,7 @@ pub async fn undo(args: UndoArgs, context: &Context) -> Result<(), Failure> {
             && matches!(run.plan.goal, Goal::Migrate { .. });
         // The copy of `debug` is kept, so a user who names its run can restore it again.
         let can_repeat = args.run.is_some() && run.restorable().is_some();
-        !matches!(run.plan.goal, Goal::Undo { .. })
+        !run.plan.is_undo()
             && (can_repeat || !matches!(run.status(), RunStatus::Undone { .. }))
             && (run.is_unfinished() || !follows_adoption)
     };

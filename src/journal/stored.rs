@@ -60,7 +60,7 @@ impl StoredRuns {
         let run = self
             .promotions()
             .rfind(|run| run.has_started_point_of_no_return())?;
-        run.plan.goal.new_primary()
+        run.plan.new_primary()
     }
 
     /// For each member, the newest promotion that has fenced it. Only the cluster shows whether
@@ -77,8 +77,7 @@ impl StoredRuns {
 
     fn promotions(&self) -> impl DoubleEndedIterator<Item = &Run> {
         let counts = |run: &&Run| {
-            run.plan.goal.new_primary().is_some()
-                && !matches!(run.status(), RunStatus::Undone { .. })
+            run.plan.new_primary().is_some() && !matches!(run.status(), RunStatus::Undone { .. })
         };
         self.readable().filter(counts)
     }
@@ -147,7 +146,7 @@ impl StoredRuns {
         let mut runs: Vec<StoredRun> = configmaps.into_iter().chain(files).collect();
         sort_oldest_first(&mut runs);
 
-        let is_undo = |run: &&Run| matches!(run.plan.goal, Goal::Undo { .. });
+        let is_undo = |run: &&Run| run.plan.is_undo();
         let undos: Vec<Run> = runs
             .iter()
             .flat_map(|stored| &stored.run)

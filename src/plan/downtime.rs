@@ -168,8 +168,10 @@ impl Run {
     /// The member that has not started, if the run still has steps of this stage for it.
     pub fn member_awaiting(&self, stage: DowntimeStage) -> Option<&PodName> {
         let step = self.plan.first_step_of(stage)?;
+        if self.progress(step) == Progress::Done {
+            return None;
+        }
         self.member_not_started()
-            .filter(|_| self.progress(step) != Progress::Done)
     }
 
     /// Whether the run has done its work on the stopped member, which may be running again.

@@ -277,10 +277,13 @@ impl Plan {
     /// The phases whose invariants apply to a step: usually only its own. With `--volume new`, a
     /// member restarts once more, so those from before its first start apply until the end.
     pub fn governing_phases(&self, index: usize) -> impl Iterator<Item = &Phase> {
-        let swap = self
-            .point_of_no_return()
-            .filter(|swap| *swap < index && self.volume == Some(VolumeChoice::New));
-        let steps = std::iter::once(index).chain(swap);
-        steps.filter_map(|step| self.phase_of(step))
+        let mut steps = vec![index];
+        if self.volume == Some(VolumeChoice::New)
+            && let Some(swap) = self.point_of_no_return()
+            && swap < index
+        {
+            steps.push(swap);
+        }
+        steps.into_iter().filter_map(|step| self.phase_of(step))
     }
 }

@@ -224,7 +224,7 @@ impl Run {
         matches!(
             self.status(),
             RunStatus::Undone { .. } | RunStatus::Abandoned
-        ) || matches!(self.plan.goal, Goal::Undo { .. })
+        ) || self.plan.is_undo()
     }
 
     /// If the run has passed its point of no return, returns the reason why it cannot be undone.
@@ -398,8 +398,7 @@ impl Run {
     pub fn resumes_whole_sequence(&self) -> bool {
         let is_restart = matches!(&self.plan.part_of, Some(Sequence::Rolling(rolling))
             if rolling.storage.is_none());
-        let has_outline =
-            !self.plan.is_recreation() && !matches!(self.plan.goal, Goal::Undo { .. });
+        let has_outline = !self.plan.is_recreation() && !self.plan.is_undo();
         is_restart && has_outline && self.is_unfinished() && !self.is_foreign()
     }
 

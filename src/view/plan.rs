@@ -62,7 +62,7 @@ pub fn plan(plan: &Plan, detail: Detail, screen: &Screen) -> String {
         phases::write_consequences(&mut end, plan, screen);
         // A name is typed on a line of its own.
         let rows_around =
-            plan.goal.new_primary().map_or(0, |_| CANDIDATE_ROWS) + plan.confirmations.len().min(1);
+            plan.new_primary().map_or(0, |_| CANDIDATE_ROWS) + plan.confirmations.len().min(1);
         let screen = &Screen {
             height: screen
                 .height
@@ -220,7 +220,7 @@ pub fn ways_back(plan: &Plan, screen: &Screen) -> String {
         .to_owned();
         let rejoin = Request::Promote {
             database: set.name.clone(),
-            to: plan.goal.new_primary().cloned(),
+            to: plan.new_primary().cloned(),
         };
         let width = returns.as_ref().unwrap_or(&gone).len();
         for (condition, request) in returns

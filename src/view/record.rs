@@ -131,7 +131,7 @@ impl RunDone {
             origin: Origin::of(plan),
             member: member_of(&plan.goal).map(str::to_owned),
             text: format!("{} done", plan.goal),
-            primary: plan.goal.new_primary().cloned(),
+            primary: plan.new_primary().cloned(),
             write_pause_seconds: outage.filter(|_| !is_migration),
             downtime_seconds: outage.filter(|_| is_migration),
         }

@@ -724,7 +724,7 @@ impl Change<'_> {
     pub(super) fn confirm_new_caveats(&self, plan: &Plan, shown: &[String]) -> Result<(), Failure> {
         let mut added = plan.caveats.clone();
         added.retain(|caveat| !shown.contains(caveat));
-        if added.is_empty() || plan.goal.new_primary().is_none() {
+        if added.is_empty() || plan.new_primary().is_none() {
             return Ok(());
         }
         for caveat in added {

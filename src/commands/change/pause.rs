@@ -14,7 +14,7 @@ use crate::failure::{Failure, FailureKind};
 use crate::journal::{JournalLocation, Journals, StoredRun, write_pause};
 use crate::model::{Command, PodName, Request, Snapshot, WayOut, Writes};
 use crate::phrase::{self, kubectl, text};
-use crate::plan::{Goal, Plan, RequiredReads, Run};
+use crate::plan::{Plan, RequiredReads, Run};
 
 /// How long a read may delay an error. After that, the journal alone decides its first line.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
@@ -65,9 +65,7 @@ impl Change<'_> {
                 return;
             }
             Some(WayOut::Undo) => "the run is undone",
-            Some(WayOut::Resume) if matches!(run.plan.goal, Goal::Undo { .. }) => {
-                "the undo is complete"
-            }
+            Some(WayOut::Resume) if run.plan.is_undo() => "the undo is complete",
             Some(WayOut::Resume) if run.paused_writes().is_some() => "clients can write again",
             Some(WayOut::Resume) => "no member is kept down",
         };

@@ -502,7 +502,7 @@ impl Change<'_> {
             run.plan.id
         ));
 
-        if let Goal::Undo { .. } = run.plan.goal {
+        if run.plan.is_undo() {
             for (index, step) in run.plan.steps().enumerate() {
                 if run.progress(index) != Progress::Done {
                     ui.status(&format!("  not done: {}", step.effect));

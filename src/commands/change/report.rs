@@ -164,7 +164,7 @@ impl Change<'_> {
     pub(super) async fn report_done(&self, run: &Run) -> Result<(), Failure> {
         let plan = &run.plan;
         let has_route_lasted = self.cluster.take_route_lasted();
-        let pause = if let Goal::Undo { .. } = plan.goal {
+        let pause = if plan.is_undo() {
             Box::pin(self.measure_undone_pause(plan)).await
         } else {
             write_pause_duration(run, has_route_lasted)
@@ -185,7 +185,7 @@ impl Change<'_> {
         } else {
             format!("; deleted {}", phrase::list(&deleted))
         };
-        let text = if has_one_line(plan) && !matches!(plan.goal, Goal::Undo { .. }) {
+        let text = if has_one_line(plan) && !plan.is_undo() {
             format!(
                 "{}{}\n",
                 namespace_prefix(plan),
@@ -212,7 +212,7 @@ impl Change<'_> {
         let ui = &self.context.ui;
         // Undos and the runs of a rolling restart may be planned after the confirmation, so their
         // notes may not have been shown.
-        let is_new = plan.rolling().is_some() || matches!(plan.goal, Goal::Undo { .. });
+        let is_new = plan.rolling().is_some() || plan.is_undo();
         let notes = if is_new {
             &plan.notes
         } else {

@@ -23,9 +23,8 @@ pub(crate) fn hold(member: &PodName, rejoined_when: Vec<Check>) -> Step {
 
 /// Ends a wait for these checks, if there are any, once the member cannot start.
 pub(crate) fn unless_failing(member: &PodName, mut checks: Vec<Check>) -> Vec<Check> {
-    let can_start = Check::Member(member.clone(), MemberIs::NotFailing);
-    if !checks.is_empty() && !checks.contains(&can_start) {
-        checks.push(can_start);
+    if !checks.is_empty() {
+        checks.push(Check::Member(member.clone(), MemberIs::NotFailing));
     }
     checks
 }

@@ -118,7 +118,7 @@ impl Awaited {
             }
             // An undo has started its own member by then, and still has to clean up on the other
             // nodes once they return.
-            Check::Set(SetHas::ReadyPods(count)) if !matches!(plan.goal, Goal::Undo { .. }) => {
+            Check::Set(SetHas::ReadyPods(count)) if !plan.is_undo() => {
                 let Some(set) = snapshot
                     .workloads
                     .iter()

@@ -207,8 +207,11 @@ fn work(
 
     // Kubernetes starts a replica once it has its new volumes. A primary needs the run until it
     // accepts writes.
-    let pauses_writes = no_other_primary(situation, member).map(|_| Pause::Writes);
-    let pause = pauses_writes.or(Some(Pause::Member));
+    let (pause, pause_at_start) = if no_other_primary(situation, member).is_some() {
+        (Some(Pause::Writes), Some(Pause::Writes))
+    } else {
+        (Some(Pause::Member), None)
+    };
 
     let undo_note =
         "the StatefulSet recreates the pod on the old volume once the node is schedulable";
@@ -268,7 +271,7 @@ fn work(
 
     let starting = Phase {
         outage: Some(Outage::Down),
-        pause: pauses_writes,
+        pause: pause_at_start,
         ..Phase::default()
     };
     let finalize = step(Stage::Finalize, "the old volume is kept", API_STAGE_TIMEOUT);

@@ -5,9 +5,9 @@ use crate::analyze::facts::PodState;
 use crate::model::Verdict;
 use crate::plan::{Check, MemberIs, SetHas};
 use crate::planner::Situation;
+use crate::planner::parts::commits;
 use crate::planner::parts::downtime::Downtime;
 use crate::planner::parts::rejoined::has_rejoined;
-use crate::planner::parts::{commits, hold};
 
 /// The checks that all members are ready, have caught up, and confirm commits again.
 pub(super) fn after_move(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Check> {
@@ -35,10 +35,10 @@ pub(super) fn after_undo(
             checks = all_healthy(situation, member);
         }
     }
-    let checks = checks
+    checks
         .into_iter()
-        .map(|check| unless_scaled_down(situation, check));
-    hold::unless_failing(pod, checks.collect())
+        .map(|check| unless_scaled_down(situation, check))
+        .collect()
 }
 
 /// An undo must remove the copy and the taint even if the member was scaled away, and never becomes

@@ -9,6 +9,7 @@ use crate::model::Node;
 use crate::phrase::{Text, list};
 use crate::plan::{Check, Outage, Phase, PodIs, SetHas, Step, Timeout, Undo};
 use crate::planner::parts::downtime::{Downtime, Start, Work};
+use crate::planner::parts::hold;
 use crate::planner::parts::stop::outage_note;
 use crate::planner::{START_SECONDS, Situation};
 
@@ -28,7 +29,8 @@ pub(super) fn plan_reattach(
     let candidates = fit::candidates(situation, member);
     let sole_candidate = fit::sole_candidate(requested_node, &candidates);
     let cordons = !member.node.unschedulable;
-    let cordon = cordons.then(|| cordon(member, health::after_undo(situation, member, downtime)));
+    let is_back = health::after_undo(situation, member, downtime);
+    let cordon = cordons.then(|| cordon(member, hold::unless_failing(pod_name, is_back)));
 
     let undo_note = "the StatefulSet recreates the pod, and the scheduler chooses its node";
     let to = requested_node.map(Node::name);

@@ -386,7 +386,7 @@ fn check_promoted(
     primary: &PodName,
     fenced: &FailedPrimary,
 ) -> Option<Objection> {
-    let to = fencing.plan.goal.new_primary()?;
+    let to = fencing.plan.new_primary()?;
     let is_blocked = !situation.is_fenced(to) && blocked_members(situation, primary).contains(to);
     if !is_blocked || !fencing.has_started_point_of_no_return() {
         return None;
