@@ -169,6 +169,10 @@ fn unsaved_settings_survive_a_failed_start_in_a_restart_and_in_the_undo_of_a_mig
                 "{failed:?}"
             );
         }
+        if commands == ["restart db"] {
+            let ended = namespace.changes(&["undo", "db", "--dry-run"]).combined();
+            assert!(ended.contains("ending this run LOSES"), "{ended}");
+        }
         let repaired = namespace.type_line(&format!(
             "kubectl stateful debug db-0 -n {} -- rm /data/broken",
             namespace.name

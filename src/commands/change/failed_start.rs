@@ -61,7 +61,7 @@ impl Change<'_> {
     pub(super) fn warn_of_lost_settings(&self, run: &Run) {
         if let Some(member) = run.member_awaiting(DowntimeStage::RestoreSettings) {
             self.context.ui.warn(&format!(
-                "{member} has LOST its unsaved configuration: set that again once it runs"
+                "ending this run LOSES the unsaved configuration of {member}: set it again later"
             ));
         }
     }

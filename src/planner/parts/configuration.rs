@@ -310,14 +310,26 @@ impl Settings {
         settings
     }
 
-    /// For a member that starts with other files, in which an earlier run may have saved settings.
+    /// For a member that starts with files in which an earlier run may have saved its settings.
     pub(crate) fn restoring(
         situation: &Situation<'_>,
         member: &PodName,
         restore: Option<Step>,
     ) -> Self {
-        Self {
+        let mut settings = Self {
             restore,
+            ..Self::default()
+        };
+        if !is_server_down(situation, member) {
+            let volatile = Volatile::of(situation, member, false);
+            settings.caveats = caveats_of_start(situation, member, &volatile);
+        }
+        settings
+    }
+
+    /// For a member that starts with other data.
+    pub(crate) fn lost(situation: &Situation<'_>, member: &PodName) -> Self {
+        Self {
             caveats: Vec::from_iter(lost_from_memory(situation, member)),
             ..Self::default()
         }

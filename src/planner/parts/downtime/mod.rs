@@ -167,7 +167,7 @@ impl<'s> Downtime<'s> {
             Returns::Unchanged | Returns::Repaired | Returns::Later => {
                 Settings::for_restart(situation, &member)
             }
-            Returns::Replaced => Settings::restoring(situation, name, None),
+            Returns::Replaced => Settings::lost(situation, name),
             Returns::Rebuilt | Returns::Exchanged => Settings::default(),
         };
         Self {
