@@ -6,8 +6,8 @@ use std::ops::Deref;
 use k8s_openapi::Metadata;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{
-    ConfigMap, ContainerState, Node, ObjectReference, PersistentVolume, PersistentVolumeClaim, Pod,
-    PodCondition, Taint,
+    ConfigMap, ContainerState, ContainerStateTerminated, Node, ObjectReference, PersistentVolume,
+    PersistentVolumeClaim, Pod, PodCondition, Taint,
 };
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
@@ -15,8 +15,8 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::model::{
-    Namespace, OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT, OUT_OF_SERVICE_VALUE, Uid,
-    is_terminal_phase,
+    DEFAULT_CONTAINER, Namespace, OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT,
+    OUT_OF_SERVICE_VALUE, Uid, is_terminal_phase,
 };
 use crate::phrase::{Quote, name_or_quote};
 use crate::wire::parse_bytes;
@@ -226,19 +226,43 @@ impl Stored<Pod> {
         }
     }
 
-    pub(crate) fn first_container_state(&self) -> Option<&ContainerState> {
-        self.status
-            .as_ref()?
-            .container_statuses
-            .as_ref()?
-            .first()?
+    /// The state of the container that it was created for. Admission may have added others, which
+    /// can run for ever.
+    pub(crate) fn main_container_state(&self) -> Option<&ContainerState> {
+        let mut statuses = self.status.as_ref()?.container_statuses.iter().flatten();
+        let main = self.annotation(DEFAULT_CONTAINER);
+        statuses
+            .find(|status| main.is_none_or(|name| status.name == name))?
             .state
             .as_ref()
     }
 
-    /// Why its first container has not started: `ImagePullBackOff`.
+    /// The end of that container, with its exit code and its message.
+    pub(crate) fn main_container_end(&self) -> Option<&ContainerStateTerminated> {
+        self.main_container_state()?.terminated.as_ref()
+    }
+
+    /// Why its kubelet has refused to start it. A new pod would be refused as well.
+    pub(crate) fn rejection(&self) -> Option<String> {
+        let status = self.status.as_ref()?;
+        let has_run = self
+            .main_container_end()
+            .is_some_and(|end| end.started_at.is_some());
+        if self.phase() != "Failed" || has_run {
+            return None;
+        }
+        Some(format!(
+            "node/{} has rejected pod/{} ({}): {}",
+            self.node()?,
+            self.name(),
+            name_or_quote(status.reason.as_deref()?),
+            Quote::new(status.message.as_deref().unwrap_or_default())
+        ))
+    }
+
+    /// Why its main container has not started: `ImagePullBackOff`.
     pub(crate) fn waiting_reason(&self) -> Option<&str> {
-        self.first_container_state()?
+        self.main_container_state()?
             .waiting
             .as_ref()?
             .reason

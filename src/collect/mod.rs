@@ -750,6 +750,26 @@ async fn read_events(
     collected.merge_or_record_gap(Resource::Events, sets)
 }
 
+/// Adds the warning events of a namespace, or the reason why they cannot be read.
+pub(crate) async fn read_warnings(
+    cluster: &Cluster,
+    scope: &Scope,
+    snapshot: &mut Snapshot,
+) -> Result<(), ClusterError> {
+    let filter = Filter {
+        labels: None,
+        fields: Some("type=Warning"),
+    };
+    let found = read::<wire::Event>(cluster, scope, filter, Keep::Nothing).await;
+    let mut collected = Collected {
+        snapshot: std::mem::take(snapshot),
+        ..Collected::default()
+    };
+    collected.merge_or_record_gap(Resource::Events, found)?;
+    *snapshot = collected.snapshot;
+    Ok(())
+}
+
 /// Finds other pods that have the name of a missing one: they may lack the label by which members
 /// are selected.
 async fn read_pods_in_place_of_missing(

@@ -125,9 +125,14 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         Ok(plan)
     };
 
-    if Box::pin(build_plan()).await?.phases.is_empty() {
+    let plan = Box::pin(build_plan()).await?;
+    if plan.phases.is_empty() {
+        for note in &plan.notes {
+            context.ui.status(note);
+        }
+        let other = if plan.notes.is_empty() { "" } else { "other " };
         context.nothing_to_do(&format!(
-            "{word} has no old volume, no hold and no taint: nothing to do"
+            "{word} has no {other}old volume, no hold and no taint: nothing to do"
         ));
         return Ok(());
     }

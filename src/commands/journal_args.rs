@@ -4,10 +4,10 @@ use super::Context;
 use crate::cluster::{Cluster, ClusterError};
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{JournalError, JournalLocation, Journals};
-use crate::model::labels_hint;
+use crate::model::{Command, Request, WayOut, labels_hint};
 use crate::phrase::{CommandLine, Text, kubectl, text};
-use crate::plan::{JournalEvent, Run, WorkloadRef};
-use crate::planner;
+use crate::plan::WorkloadRef;
+use crate::planner::{InEffect, WayBack};
 use crate::ui::Ui;
 
 /// The hint for users without permission to keep a journal in the cluster.
@@ -114,78 +114,95 @@ pub(super) fn warn_unreadable_journals(ui: &Ui, why: Option<&str>) {
     }
 }
 
-/// Adds the commands that end an unfinished run; `run` is `None` if its journal cannot be read.
+/// Adds the commands that end an unfinished run; `state` is `None` if its journal cannot be read.
 pub(super) fn with_recovery_hints(
     failure: Failure,
-    run: Option<&Run>,
+    state: Option<InEffect<'_>>,
     workload: &WorkloadRef,
     location: JournalLocation,
 ) -> Failure {
-    if run.is_some_and(Run::is_expired) {
-        return failure.hint(undo_hint(workload, location));
-    }
-    if let Some(run) = run
-        && run.is_half_exchanged()
-    {
-        let failure = failure.hint(resume_hint(workload, location));
-        return with_last_resort(failure, run, workload, location);
-    }
-    // Neither an undo nor a run past its point of no return can be undone.
-    let can_be_undone =
-        run.is_some_and(|run| !run.is_closed() && run.irreversible_reason().is_none());
-    let alternative = match run {
-        Some(run) if can_be_undone && run.has_nothing_to_revert() => {
-            text!(
-                "or end it here with {}; nothing can be reverted",
-                command("undo", workload, location)
-            )
-        }
-        Some(run) if can_be_undone && run.has_started_point_of_no_return() => {
-            text!(
-                "only if the point of no return has not taken effect, {}",
-                undo_hint(workload, location)
-            )
-        }
-        _ if can_be_undone => undo_hint(workload, location),
-        _ => abandon_hint(workload, location),
+    let resume = resume_hint(workload, location);
+    let undo = undo_hint(workload, location);
+    let Some(state) = state else {
+        return failure.hint(resume).hint(abandon_hint(workload, location));
     };
-    let failure = failure
-        .hint(resume_hint(workload, location))
-        .hint(alternative);
-    // If the run has stopped again after a `resume`, the cause may be permanent.
-    let was_resumed = run.is_some_and(|run| {
-        run.entries
-            .iter()
-            .any(|entry| entry.event == JournalEvent::Resumed)
+    let run = state.run;
+    if run.is_expired() {
+        return failure.hint(undo);
+    }
+    if state.lost_node().is_some() {
+        return with_last_resort(failure, state, workload, location);
+    }
+    if state.can_return() && state.way_out() == Some(WayOut::Undo) {
+        return failure.hint(undo);
+    }
+
+    let failure = failure.hint(resume);
+    // Neither an undo nor a run past its point of no return can be undone.
+    if run.is_closed() || run.irreversible_reason().is_some() {
+        return with_last_resort(failure, state, workload, location);
+    }
+    let failure = failure.hint(if run.has_nothing_to_revert() {
+        text!(
+            "or end it here with {}; nothing can be reverted",
+            command("undo", workload, location)
+        )
+    } else if run.has_started_point_of_no_return() {
+        text!(
+            "only if the point of no return has not taken effect, {}",
+            undo
+        )
+    } else {
+        undo
     });
-    if can_be_undone && was_resumed {
-        failure.hint(abandon_hint(workload, location))
+    // If the run has stopped again after a `resume`, the cause may be permanent.
+    if run.was_resumed() {
+        with_last_resort(failure, state, workload, location)
     } else {
         failure
     }
 }
 
-/// Adds the hint for a run that can be neither resumed nor simply undone.
+/// Adds the hint for a run that can be neither resumed nor simply undone. It leads to no loss as
+/// long as a member that runs has the data.
 pub(super) fn with_last_resort(
     failure: Failure,
-    run: &Run,
+    state: InEffect<'_>,
     workload: &WorkloadRef,
     location: JournalLocation,
 ) -> Failure {
-    if !run.is_half_exchanged() {
-        return failure.hint(abandon_hint(workload, location));
-    }
-    let plan = &run.plan;
-    if let Some(primary) = plan.new_primary()
-        && planner::way_back(run, plan.id.clone(), plan.made_at).is_some()
+    let failover = Command::plugin(
+        &workload.namespace,
+        Request::Failover(workload.name.clone()),
+    );
+    let failover = failover.line();
+    if let Some(node) = state.lost_node()
+        && state.way_back() != Some(WayBack::LastResort)
     {
         return failure.hint(text!(
+            "the primary needs node/{node}, which is down; if it does not return, run {}",
+            failover
+        ));
+    }
+
+    let is_paused = state.paused_writes().is_some();
+    let hint = match (state.way_back(), state.run.plan.new_primary()) {
+        (Some(WayBack::Lossless), Some(primary)) if state.can_return() => text!(
+            "or start {primary} with its own volumes, which loses nothing: {}",
+            command("undo", workload, location)
+        ),
+        (Some(WayBack::LastResort | WayBack::Lossless), Some(primary)) if is_paused => text!(
             "if the run cannot continue, start {primary} with its old volumes, WITHOUT what it \
              has written since: {}",
             command("undo --volume old", workload, location)
-        ));
-    }
-    failure
+        ),
+        (Some(WayBack::BehindReplica), Some(primary)) if is_paused => {
+            text!("or, if {primary} cannot start, run {}", failover)
+        }
+        _ if state.awaited_claim().is_some() => return failure,
+        _ => abandon_hint(workload, location),
+    };
+    failure.hint(hint)
 }
 
 /// The hint for continuing a run.

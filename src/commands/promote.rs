@@ -138,7 +138,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         .await
         .map_err(|error| journal_failure(&error))?;
     if args.failover {
-        Box::pin(change.supersede(&runs, &journals)).await?;
+        Box::pin(change.supersede(&runs, &journals, &snapshot)).await?;
     }
     change.ensure_no_unfinished_run(&journals, None).await?;
 

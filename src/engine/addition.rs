@@ -3,8 +3,8 @@
 use super::voting_group::non_member_finding;
 use super::{Engine, MemberServer, ProbeAnswers};
 use crate::model::{
-    Change, ClaimPolicy, Code, Command, Finding, Objection, Pod, PodName, Severity, Variant,
-    Workload,
+    Change, ClaimPolicy, Code, Command, ContainerName, Finding, Objection, Pod, PodName, Severity,
+    Variant, Workload,
 };
 use crate::phrase::{kubectl, text};
 use crate::plan::Step;
@@ -14,6 +14,8 @@ pub struct AdditionRequest<'a> {
     pub workload: &'a Workload,
     /// The pod to be added.
     pub name: PodName,
+    /// The container of its server.
+    pub container: ContainerName,
     /// The number of members that the plan adds before this one.
     pub added_before: u32,
     /// Whether the member starts on orphaned PVCs.

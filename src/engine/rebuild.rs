@@ -2,7 +2,7 @@
 
 use super::removal::no_resync;
 use super::{HelperTask, MemberServer, ProbeAnswers};
-use crate::model::{CopyState, Needs, Objection, PartCopy, PodName, Rule, Workload};
+use crate::model::{ContainerName, CopyState, Needs, Objection, PartCopy, PodName, Rule, Workload};
 use crate::plan::{Check, Step, Timeout};
 
 /// Whether a member that starts with empty volumes gets its data from the others.
@@ -19,6 +19,8 @@ pub(crate) enum Resync {
 pub struct RebuildRequest<'a> {
     pub workload: &'a Workload,
     pub name: &'a PodName,
+    /// The container of its server. That of another StatefulSet may have another name.
+    pub container: &'a ContainerName,
     /// All members that have a pod.
     pub servers: &'a [MemberServer],
 }
@@ -28,6 +30,9 @@ pub struct RebuildRequest<'a> {
 pub struct Rebuild {
     /// The reason against it.
     pub objection: Option<Objection>,
+    /// A helper pod that changes nothing, and shows that the clone can start. Needed if a step
+    /// before the clone cannot be undone.
+    pub rehearsal: Option<HelperTask>,
     /// Steps before the clone.
     pub before: Vec<Step>,
     /// The helper pod that clones another member onto the new volumes, before this one stops.

@@ -33,16 +33,16 @@ use crate::engine::Places;
 use crate::engine::data_directory::VolumeContent;
 use crate::journal::JournalError;
 use crate::model::{
-    AddressList, ClaimName, ContainerName, Known, Measure, Objection, Outcome, Pod, PodName, Probe,
-    RecipientKind, Script, Snapshot, UNREADABLE, Workload,
+    AddressList, ClaimName, ContainerName, HOLD_FINALIZER, Known, Measure, Objection, Outcome, Pod,
+    PodName, Probe, RecipientKind, Script, Snapshot, UNREADABLE, Workload,
 };
-use crate::phrase::{Quote, Text, kubectl, text};
+use crate::phrase::{Quote, Text, text};
 use crate::plan::{
-    Adoption, AdoptionStage, BoundVolume, DebugStage, DebugTarget, Effect, EndpointTarget,
-    HELPER_INPUT, HelperPod, HelperVolumes, ObjectRef, Operation, Plan, Process, Relocation,
-    RequiredReads, Stage, Step, Timeout,
+    Adoption, AdoptionStage, BoundVolume, DebugStage, DebugTarget, DowntimeStage, Effect,
+    EndpointTarget, HELPER_INPUT, HelperPod, HelperVolumes, ObjectRef, Operation, Plan, Process,
+    Relocation, RequiredReads, Stage, Step, Timeout,
 };
-use crate::planner::Awaited;
+use crate::planner::{Awaited, Delay, EVENTS_AFTER, Watch};
 use crate::{engines, planner};
 
 /// Timeout of a probe for a plan and during its run, unless the user sets one.
@@ -56,6 +56,9 @@ const SLOW_COMMAND_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Short, because the command is repeated, and the node may have failed.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// How long writes wait for the scheduler, if the primary has other volumes to return to.
+const MAX_UNSCHEDULED: Duration = Duration::from_secs(10);
 
 /// Writes a line from its standard input to the file $1, readable only by its owner.
 const SAVE_LINE: &str = r#"umask 077
@@ -77,6 +80,10 @@ pub struct LiveCluster<'a> {
     pub(crate) reports: RefCell<Vec<String>>,
     /// When a released member that has not started was last checked for obstacles.
     start_checked: Cell<Option<Instant>>,
+    /// Whether this process has ended the hold of a member, and has not seen its next pod yet.
+    has_released: Cell<bool>,
+    /// The uid of that pod: no other one has run since the hold.
+    first_pod: RefCell<Option<String>>,
     /// The members whose pending pod was replaced because of its requests.
     downsized: RefCell<Vec<PodName>>,
     terminal: Option<Terminal<'a>>,
@@ -96,6 +103,8 @@ impl<'a> LiveCluster<'a> {
             inspections: RefCell::default(),
             reports: RefCell::default(),
             start_checked: Cell::default(),
+            has_released: Cell::default(),
+            first_pod: RefCell::default(),
             downsized: RefCell::default(),
             terminal: None,
             debug_pod: PodStart::default(),
@@ -354,6 +363,7 @@ impl<'a> LiveCluster<'a> {
         if let Some(pod) = &found
             && hold.remove_from(pod).await?
         {
+            self.has_released.set(true);
             found = hold.pod().await?;
         }
         let Some(pod) = found.filter(|pod| !pod.is_terminating()) else {
@@ -361,6 +371,9 @@ impl<'a> LiveCluster<'a> {
                 .not_created(member, text!("{member} is not created yet"))
                 .await);
         };
+        if self.has_released.take() {
+            self.first_pod.replace(Some(pod.uid().to_owned()));
+        }
         let Some(node) = pod.node() else {
             let why = pod
                 .scheduling_failure()
@@ -404,6 +417,58 @@ impl<'a> LiveCluster<'a> {
         Box::pin(self.observe(reads)).await
     }
 
+    /// Reads what [`Watch::judge`] needs. A wait may take hours, so the lists of the whole cluster
+    /// are read only for a pod without a node.
+    async fn read_awaited(
+        &self,
+        awaited: &[Awaited],
+        waited: Duration,
+    ) -> Result<Snapshot, ClusterError> {
+        let pods = RequiredReads {
+            pods: true,
+            helper_pods: true,
+            ..RequiredReads::default()
+        };
+        let mut snapshot = Box::pin(self.read(pods)).await?;
+
+        let mut nodes = BTreeSet::new();
+        let mut is_unscheduled = false;
+        let mut is_late = false;
+        for need in awaited {
+            if let Awaited::Node(node) = need {
+                nodes.insert(node.clone());
+            } else if let Some(pod) = need.delayed_pod(&snapshot) {
+                nodes.extend(pod.node.clone());
+                is_unscheduled |= pod.node.is_none();
+                is_late = true;
+            }
+            is_late |= need.lacks_pod(&snapshot);
+        }
+
+        if is_unscheduled {
+            let claims = RequiredReads {
+                claims: true,
+                ..pods
+            };
+            let placement = RequiredReads {
+                volumes: true,
+                every_node: true,
+                ..claims
+            };
+            snapshot = match Box::pin(self.read(placement)).await {
+                Err(ClusterError::Forbidden { .. }) => Box::pin(self.read(claims)).await?,
+                read => read?,
+            };
+        } else {
+            Box::pin(collect::read_nodes(self.cluster, &mut snapshot, nodes)).await?;
+        }
+        if is_late && waited >= EVENTS_AFTER {
+            let scope = Scope::One(self.plan.workload.namespace.clone());
+            Box::pin(collect::read_warnings(self.cluster, &scope, &mut snapshot)).await?;
+        }
+        Ok(snapshot)
+    }
+
     /// True once in each [`USUAL_START`] of a wait.
     fn is_start_overdue(&self) -> bool {
         let since = self.start_checked.get().unwrap_or_else(Instant::now);
@@ -413,35 +478,50 @@ impl<'a> LiveCluster<'a> {
         is_overdue
     }
 
-    /// Ends the wait for a released member if the only node of its volumes was cordoned meanwhile.
+    /// Replaces the pod of a released member that gets no node, if that helps.
     async fn not_scheduled(&self, member: &PodName, why: Text) -> SendError {
-        if !self.is_start_overdue() {
-            return SendError::RetryLater(why);
-        }
-        if Box::pin(self.replace_oversized_pod(member)).await == Ok(true) {
+        if self.is_start_overdue() && Box::pin(self.replace_oversized_pod(member)).await == Ok(true)
+        {
             return SendError::RetryLater(text!("{member} gets another pod, which requests less"));
         }
-        let snapshot = match self.read_placement().await {
-            Ok(snapshot) => snapshot,
-            Err(error) => return error.into(),
-        };
-        let mut nodes = snapshot.nodes.iter().filter(|node| {
-            snapshot
-                .volume_out_of_reach(member, &node.meta.name)
-                .is_none()
-        });
-        if let Some(only) = nodes.next()
-            && only.unschedulable
-            && nodes.next().is_none()
-        {
-            let node = &only.meta.name;
-            return SendError::Refused(text!(
-                "{member} cannot start: only node/{node} can mount its volumes, and is cordoned; \
-                 run {}",
-                kubectl("uncordon {}", &[node])
-            ));
-        }
         SendError::RetryLater(why)
+    }
+
+    /// Holds the primary of a switchover by exchange again, if this step waits for its node, it has
+    /// never run with its new volumes, and its own ones are on another node. The hold is the proof
+    /// by which the run, or a later `undo`, returns it to those. Returns the scheduler's reason.
+    async fn hold_for_return(&self, step: usize) -> Result<Option<Text>, ClusterError> {
+        let plan = self.plan;
+        let (Some(primary), Some((_, rebinding))) =
+            (plan.exchanged_primary(), plan.rebindings().next())
+        else {
+            return Ok(None);
+        };
+        if plan.ends_outage() || plan.first_step_of(DowntimeStage::Start) != Some(step) {
+            return Ok(None);
+        }
+        let found = self.hold(primary).pod().await?;
+        let Some(pod) = &found.filter(|pod| pod.node().is_none() && !pod.is_terminating()) else {
+            return Ok(None);
+        };
+
+        let mut is_first = self.first_pod.borrow().as_deref() == Some(pod.uid());
+        let claims = self
+            .cluster
+            .namespaced::<core::PersistentVolumeClaim>(&plan.workload.namespace);
+        for planned in &rebinding.claims {
+            let claim = claims.get(&planned.name).await?;
+            is_first |= pod.metadata.creation_timestamp <= claim.metadata.creation_timestamp;
+        }
+        if !is_first || !planner::has_node_of_its_own(&self.read_placement().await?, rebinding) {
+            return Ok(None);
+        }
+        self.hold(primary).add(pod, HOLD_FINALIZER).await?;
+        Ok(Some(text!(
+            "{primary} is not scheduled with the volumes of {} ({})",
+            rebinding.source,
+            pod.pending_reason()
+        )))
     }
 
     /// Ends the wait for a released member if a policy or a quota has appeared since the preflight.
@@ -1197,39 +1277,33 @@ impl ExecutionTarget for LiveCluster<'_> {
         preflight::volume_users(self.cluster, Remaining::starting_at(self.plan, first)).await
     }
 
-    async fn dead_node(&self, awaited: &[Awaited]) -> Result<Option<Text>, ClusterError> {
-        let pods = RequiredReads {
-            pods: true,
-            helper_pods: true,
-            ..RequiredReads::default()
-        };
-        let mut snapshot = Box::pin(self.read(pods)).await?;
-
-        let mut nodes = BTreeSet::new();
-        let mut is_unscheduled = false;
-        for need in awaited {
-            if let Awaited::Node(node) = need {
-                nodes.insert(node.clone());
-            } else if let Some(pod) = need.delayed_pod(&snapshot) {
-                nodes.extend(pod.node.clone());
-                is_unscheduled |= pod.node.is_none();
-            }
+    async fn diagnose(
+        &self,
+        step: usize,
+        awaited: &[Awaited],
+        watch: &mut Watch,
+        waited: Duration,
+    ) -> Result<Option<Delay>, ClusterError> {
+        let mut delay = None;
+        if !awaited.is_empty() {
+            let snapshot = Box::pin(self.read_awaited(awaited, waited)).await?;
+            delay = watch.judge(awaited, &snapshot, waited);
         }
-
-        // A wait may take hours, so the lists of the whole cluster are read only if they are
-        // needed.
-        if is_unscheduled {
-            let placement = RequiredReads {
-                claims: true,
-                volumes: true,
-                every_node: true,
-                ..pods
-            };
-            snapshot = Box::pin(self.read(placement)).await?;
-        } else {
-            Box::pin(collect::read_nodes(self.cluster, &mut snapshot, nodes)).await?;
+        let is_hopeless = matches!(delay, Some(Delay::Hopeless(_)));
+        if (is_hopeless || waited >= MAX_UNSCHEDULED)
+            && let Some(why) = Box::pin(self.hold_for_return(step)).await?
+            && !is_hopeless
+        {
+            return Ok(Some(Delay::Hopeless(why)));
         }
-        Ok(awaited.iter().find_map(|need| need.obstacle(&snapshot)))
+        // Kubernetes starts the member once such a cause is removed, so the wait continues.
+        if !is_hopeless
+            && let Some(member) = self.plan.member_awaited_in(step)
+            && let Some(cause) = Box::pin(self.late_start(&member).cause()).await?
+        {
+            return Ok(Some(Delay::Explained(cause)));
+        }
+        Ok(delay)
     }
 
     async fn create_blocked_pod(
@@ -1254,11 +1328,6 @@ impl ExecutionTarget for LiveCluster<'_> {
             "created pod/{member} from its template: the StatefulSet was waiting for {awaited}"
         ));
         Ok(None)
-    }
-
-    async fn why_start_is_late(&self, member: &PodName) -> Option<Text> {
-        // The waiting step reports failed reads itself.
-        Box::pin(self.late_start(member).cause()).await.ok()?
     }
 
     async fn send(&self, effect: &Effect) -> Result<(), SendError> {

@@ -17,7 +17,8 @@
 //! The preflight is repeated before the first step that stops a member or pauses writes.
 //!
 //! A wait polls until all checks pass, one fails permanently, the timeout expires, or the user
-//! interrupts. It reports its progress, and which servers do not respond.
+//! interrupts. It also ends at evidence that it cannot succeed: see [`planner::Watch`]. It reports
+//! its progress, its cause, and which servers do not respond.
 //!
 //! In the pause of a run, errors of the API server that may pass are retried. Where no undo could
 //! end the pause, a request to stop takes effect only after it.
@@ -134,8 +135,6 @@ pub async fn execute<T: ExecutionTarget, J: Journal>(
         down_since: None,
         pod_checked: Instant::now(),
         pod_obstacle: None,
-        delay_checked: Instant::now(),
-        delay_cause: None,
     };
 
     let mut index = 0;
@@ -237,10 +236,6 @@ struct Execution<'e, T, J> {
     pod_checked: Instant,
     /// Why that pod could not be created then.
     pod_obstacle: Option<Text>,
-    /// When a step last looked for the cause of a late start.
-    delay_checked: Instant,
-    /// The cause that it found then.
-    delay_cause: Option<Text>,
 }
 
 /// The step with which a run continues.
@@ -696,7 +691,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
                 Err(SendError::CopyOutdated(why)) => return self.repeat_final_copy(wait, why),
                 Err(SendError::RetryLater(why)) => {
                     wait.set_reason(why, None);
-                    self.stop_at_dead_node(&mut wait, || Awaited::by_effect(&step.effect))
+                    self.diagnose(&mut wait, || Awaited::by_effect(&step.effect))
                         .await?;
                     unknown_outcomes = 0;
                     failing_since = None;
@@ -737,7 +732,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             if self.is_applied(index, step).await? == Applied::Yes {
                 return Ok(Next::Following);
             }
-            self.stop_at_dead_node(&mut wait, || Awaited::by_effect(&step.effect))
+            self.diagnose(&mut wait, || Awaited::by_effect(&step.effect))
                 .await?;
             if unknown_outcomes == MAX_ATTEMPTS {
                 return Err(StopReason::Failed { step: index, why });

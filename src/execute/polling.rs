@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use tokio::time::{Instant, timeout};
 
-use super::late_start::USUAL_START;
 use super::{
     Applied, Execution, ExecutionOptions, ExecutionTarget, FIRST_PAUSE, MAX_BACKOFF, MAX_CHECK_AGE,
     MAX_PAUSE, PROBE_TIMEOUT, StopReason,
@@ -16,7 +15,7 @@ use crate::journal::Journal;
 use crate::model::{Measure, Objection, ObjectionKind, Snapshot, Verdict};
 use crate::phrase::{Text, ToText, text};
 use crate::plan::{Amount, Check, Event, Plan, Progress, RequiredReads, Step, Timeout};
-use crate::planner::{self, Awaited};
+use crate::planner::{self, Awaited, Delay, Watch};
 
 /// How long a read may take in addition to its probes. After a longer one, its first answers are
 /// outdated.
@@ -31,8 +30,8 @@ const MIN_DOWNTIME_INTERVAL: Duration = Duration::from_millis(30);
 /// How often a step checks whether it must create the pod of the primary.
 const POD_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How often a wait looks for a failed node. Most waits end before the first time.
-const NODE_CHECK_INTERVAL: Duration = Duration::from_secs(5);
+/// How often a wait looks for its cause. Most waits end before the first time.
+const DIAGNOSIS_INTERVAL: Duration = Duration::from_secs(5);
 
 /// An interval that is short at first, when most waits end. It prolongs a wait by 1% on average.
 fn poll_interval(wait: &Wait, shortest: Duration) -> Duration {
@@ -75,9 +74,12 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
                 Err(error) => error.to_string(),
             };
             if let Ok(snapshot) = &observed {
-                let awaited =
-                    || Awaited::by_checks(slice::from_ref(check), self.plan, index, snapshot);
-                self.stop_at_dead_node(&mut wait, awaited).await?;
+                let awaited = || {
+                    let checks = slice::from_ref(check);
+                    let of_checks = Awaited::by_checks(checks, self.plan, index, snapshot);
+                    [of_checks, Awaited::by_effect(&step.effect)].concat()
+                };
+                self.diagnose(&mut wait, awaited).await?;
             }
             wait.set_reason(format!("checking whether the step is needed: {why}"), None);
             self.wait(&wait, MAX_PAUSE).await?;
@@ -145,7 +147,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
 
             if let Ok(snapshot) = &observed {
                 let awaited = || Awaited::by_checks(checks, self.plan, index, snapshot);
-                self.stop_at_dead_node(&mut wait, awaited).await?;
+                self.diagnose(&mut wait, awaited).await?;
             }
             if can_defer_probes
                 && let Ok(snapshot) = &observed
@@ -167,21 +169,26 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         wait: &mut Wait,
         check: &Check,
     ) -> Result<(), StopReason> {
+        let (plan, step) = (self.plan, wait.step);
         let started = Stopwatch::start();
         while started.elapsed() < MAX_CHECK_AGE {
             let interval = poll_interval(wait, FIRST_PAUSE / 2);
             self.wait(wait, self.downtime_interval(wait).unwrap_or(interval))
                 .await?;
-            let observed = self.observe(wait, check.required_reads()).await?;
-            let Ok(Verdict::Fails(Objection {
+            let Ok(snapshot) = self.observe(wait, check.required_reads()).await? else {
+                break;
+            };
+            let Verdict::Fails(Objection {
                 kind: ObjectionKind::Transient,
                 reason: why,
                 ..
-            })) = observed.map(|snapshot| self.judge(check, &snapshot))
+            }) = self.judge(check, &snapshot)
             else {
                 break;
             };
             wait.why = why.into();
+            let awaited = || Awaited::by_checks(slice::from_ref(check), plan, step, &snapshot);
+            self.diagnose(wait, awaited).await?;
         }
         Ok(())
     }
@@ -318,7 +325,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
 
     pub(super) fn stop_if_timed_out(&self, wait: &Wait) -> Result<(), StopReason> {
         let step = wait.step;
-        let why = self.explained(wait);
+        let why = wait.explained();
         let time_lost = self
             .target
             .time_lost()
@@ -344,27 +351,29 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         })
     }
 
-    /// Ends a wait that needs the kubelet of a failed node.
-    pub(super) async fn stop_at_dead_node(
+    /// Looks for the cause of a wait from time to time, and ends it if it cannot succeed.
+    pub(super) async fn diagnose(
         &self,
         wait: &mut Wait,
         awaited: impl FnOnce() -> Vec<Awaited>,
     ) -> Result<(), StopReason> {
-        if wait.nodes_checked.elapsed() < NODE_CHECK_INTERVAL {
+        if wait.diagnosed.elapsed() < DIAGNOSIS_INTERVAL {
             return Ok(());
         }
+        let (step, waited) = (wait.step, wait.elapsed());
         let awaited = awaited();
+        let diagnosis = self
+            .target
+            .diagnose(step, &awaited, &mut wait.watch, waited);
         // The waiting step reports failed reads itself.
-        if !awaited.is_empty()
-            && let Ok(Ok(Some(why))) =
-                timeout(MAX_CHECK_AGE, Box::pin(self.target.dead_node(&awaited))).await
-        {
-            return Err(StopReason::Failed {
-                step: wait.step,
-                why,
-            });
+        if let Ok(Ok(delay)) = timeout(MAX_CHECK_AGE, Box::pin(diagnosis)).await {
+            wait.cause = match delay {
+                Some(Delay::Hopeless(why)) => return Err(StopReason::Failed { step, why }),
+                Some(Delay::Explained(cause)) => Some(cause),
+                None => None,
+            };
         }
-        wait.nodes_checked = Instant::now();
+        wait.diagnosed = Instant::now();
         Ok(())
     }
 
@@ -392,11 +401,10 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
     /// Reports the wait and pauses, unless a timeout has expired.
     pub(super) async fn wait(&mut self, wait: &Wait, pause: Duration) -> Result<(), StopReason> {
         self.stop_if_timed_out(wait)?;
-        Box::pin(self.find_delay_cause(wait)).await;
         let step = wait.step;
         let why = match Box::pin(self.create_blocked_pod(step)).await? {
             Some(obstacle) => obstacle,
-            None => self.explained(wait),
+            None => wait.explained(),
         };
         self.wait_reason.clone_from(&why);
         (self.options.report)(wait.event(text!(
@@ -417,28 +425,6 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             if remaining.is_zero() {
                 return Ok(());
             }
-        }
-    }
-
-    /// Looks for the cause if a step has waited unusually long for the next pod of a member. The
-    /// wait continues, because Kubernetes starts the member once the cause is removed.
-    async fn find_delay_cause(&mut self, wait: &Wait) {
-        if wait.elapsed() < USUAL_START {
-            self.delay_cause = None;
-        } else if self.delay_checked.elapsed() >= USUAL_START {
-            self.delay_cause = match self.plan.member_awaited_in(wait.step) {
-                Some(member) => self.target.why_start_is_late(&member).await,
-                None => None,
-            };
-            self.delay_checked = Instant::now();
-        }
-    }
-
-    /// The reason of a wait, with the cause of a late start.
-    fn explained(&self, wait: &Wait) -> Text {
-        match &self.delay_cause {
-            Some(cause) if wait.elapsed() >= USUAL_START => text!("{}: {}", wait.why, cause),
-            Some(_) | None => wait.why.clone(),
         }
     }
 
@@ -492,7 +478,10 @@ pub(super) struct Wait {
     pub(super) why: Text,
     pub(super) timeout: Duration,
     started: Instant,
-    nodes_checked: Instant,
+    /// When its cause was last looked for, and what was found.
+    diagnosed: Instant,
+    cause: Option<Text>,
+    watch: Watch,
     progress: Option<Amount>,
 }
 
@@ -510,7 +499,9 @@ impl Wait {
             why: why.into(),
             timeout,
             started: Instant::now(),
-            nodes_checked: Instant::now(),
+            diagnosed: Instant::now(),
+            cause: None,
+            watch: Watch::default(),
             progress: None,
         }
     }
@@ -527,6 +518,14 @@ impl Wait {
                 total,
             }
         });
+    }
+
+    /// The reason, with its cause.
+    fn explained(&self) -> Text {
+        match &self.cause {
+            Some(cause) => text!("{}: {}", self.why, cause),
+            None => self.why.clone(),
+        }
     }
 
     /// How long it has lasted.
@@ -569,7 +568,7 @@ impl Wait {
             .unresponsive_server()
             .map(|unresponsive| format!("; {unresponsive}"))
             .unwrap_or_default();
-        (options.report)(self.event(text!("{}{unresponsive}", self.why)));
+        (options.report)(self.event(text!("{}{unresponsive}", self.explained())));
     }
 }
 
@@ -595,7 +594,9 @@ mod tests {
             why: Text::default(),
             timeout: Duration::from_secs(9),
             started: Instant::now(),
-            nodes_checked: Instant::now(),
+            diagnosed: Instant::now(),
+            cause: None,
+            watch: Watch::default(),
             progress: None,
         }
     }

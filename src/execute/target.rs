@@ -9,7 +9,7 @@ use crate::journal::JournalError;
 use crate::model::{Measure, Objection, PodName, Snapshot};
 use crate::phrase::Text;
 use crate::plan::{Effect, RequiredReads};
-use crate::planner::Awaited;
+use crate::planner::{Awaited, Delay, Watch};
 
 /// The target of a plan: a cluster, or a simulation in tests.
 #[expect(
@@ -48,11 +48,18 @@ pub trait ExecutionTarget {
         Ok(Vec::new())
     }
 
-    /// Names a failed node that keeps a wait from succeeding.
+    /// Looks for the reason why a step has waited for `waited`. This method may also act: a primary
+    /// whose start is given up is held again.
     ///
     /// # Errors
     /// If the cluster cannot be read now.
-    async fn dead_node(&self, _awaited: &[Awaited]) -> Result<Option<Text>, ClusterError> {
+    async fn diagnose(
+        &self,
+        _step: usize,
+        _awaited: &[Awaited],
+        _watch: &mut Watch,
+        _waited: Duration,
+    ) -> Result<Option<Delay>, ClusterError> {
         Ok(None)
     }
 
@@ -67,11 +74,6 @@ pub trait ExecutionTarget {
         _confirm_lock: impl Future<Output = Result<(), JournalError>>,
     ) -> Result<Option<Text>, JournalError> {
         Ok(None)
-    }
-
-    /// Why a stopped member gets no pod, or its pod no node, if that is known.
-    async fn why_start_is_late(&self, _member: &PodName) -> Option<Text> {
-        None
     }
 
     /// Sends an effect once.

@@ -1,7 +1,7 @@
 //! The journals of one StatefulSet: finds runs, starts new ones, deletes old ones.
 
 use jiff::Timestamp;
-use k8s_openapi::api::core::v1::{ConfigMap, Pod};
+use k8s_openapi::api::core::v1::ConfigMap;
 use serde_json::json;
 
 use super::lease::{Lease, TakeOver};
@@ -16,13 +16,13 @@ use super::{
 use crate::cluster::{Api, Cluster, ClusterError, RequestMode, Stopwatch, Stored};
 use crate::collect::find_statefulset;
 use crate::model::{
-    CreatedObject, Gap, HOLD_FINALIZER, Labels, Namespace, PodName, Resource, Rule, RunState,
-    Snapshot, UnfinishedRun, Workload, created_labels,
+    CreatedObject, Gap, Labels, Namespace, PodName, Resource, Rule, RunState, Snapshot,
+    UnfinishedRun, Workload, created_labels,
 };
 use crate::plan::{
     Goal, JournalEntry, JournalEvent, OnInterruption, Permission, Plan, Run, RunStatus, WorkloadRef,
 };
-use crate::planner;
+use crate::planner::{self, InEffect};
 
 /// The maximum size of a plan. A `ConfigMap` holds 1 MiB, and needs room for the entries.
 /// <https://kubernetes.io/docs/concepts/configuration/configmap/>
@@ -542,40 +542,16 @@ impl Journals<'_> {
         }
     }
 
-    /// The unfinished run, if it has stopped nothing, so that a failover may abandon it.
-    pub async fn yielding_to_failover<'r>(&self, found: &'r StoredRuns) -> Option<&'r Run> {
+    /// The unfinished run, if a failover may abandon it.
+    pub async fn yielding_to_failover<'r>(
+        &self,
+        found: &'r StoredRuns,
+        snapshot: Option<&Snapshot>,
+    ) -> Option<&'r Run> {
         let stored = found.unfinished()?;
         let run = stored.run.as_ref().ok()?;
-        // An undo is abandoned together with the run that it reverts.
-        let original = found
-            .readable()
-            .find(|other| other.plan.id == *run.plan.original_run())?;
-        if self.may_have_stopped(run).await || self.may_have_stopped(original).await {
-            return None;
-        }
-
-        // Two people who restore the same database must not stop each other.
-        if run.plan.ends_outage() && !self.take_over && self.lock_conflict(stored).await.is_some() {
-            return None;
-        }
-        Some(run)
-    }
-
-    /// Whether a run may have stopped a member or its writes.
-    async fn may_have_stopped(&self, run: &Run) -> bool {
-        if run.has_begun_to_stop() {
-            return true;
-        }
-        let Some(planned) = run.unconfirmed_eviction() else {
-            return false;
-        };
-        let pods = self.cluster.namespaced::<Pod>(&run.plan.workload.namespace);
-        let Ok(pod) = Box::pin(pods.get(&planned.name)).await else {
-            return true;
-        };
-        // If the planned pod was replaced during a copy, the run has held its successor.
-        let is_target = pod.uid() == planned.uid.as_str() || pod.has_finalizer(HOLD_FINALIZER);
-        !is_target || pod.is_terminating()
+        let is_running = !self.take_over && self.lock_conflict(stored).await.is_some();
+        yields_to_failover(found, run, snapshot, is_running).then_some(run)
     }
 
     /// The run that blocks other changes, or else the abandoned ones that have changed a role.
@@ -622,19 +598,12 @@ impl Journals<'_> {
             .workloads
             .iter()
             .find(|set| set.meta.uid == stored.workload.uid);
-        let yields_to_failover = self.yielding_to_failover(found).await.is_some();
+        let in_effect = InEffect::of(run, Some(snapshot));
         // An eviction that was refused has paused nothing.
-        let write_pause = if yields_to_failover && run.unconfirmed_eviction().is_some() {
-            None
-        } else {
-            super::write_pause(run, stored.location, Some(snapshot))
-        };
+        let is_refused = run.unconfirmed_eviction().is_some() && !in_effect.has_stopped_member();
+        let write_pause = super::write_pause(in_effect, stored.location).filter(|_| !is_refused);
         vec![UnfinishedRun {
-            changes: run
-                .lasting_effects()
-                .iter()
-                .map(ToString::to_string)
-                .collect(),
+            changes: in_effect.changes(),
             members: set.map(|set| goal.members(set)).unwrap_or_default(),
             debugged: run.plan.debug_target().map(|target| target.member.clone()),
             not_started: run.member_not_started().cloned(),
@@ -643,7 +612,7 @@ impl Journals<'_> {
                 && run.on_interruption() == OnInterruption::RollBack,
             moves_primary: goal.new_primary().is_some(),
             write_pause,
-            yields_to_failover,
+            yields_to_failover: yields_to_failover(found, run, Some(snapshot), is_running),
             ..self.describe(&stored.workload, summary, state)
         }]
     }
@@ -697,6 +666,27 @@ impl Journals<'_> {
             state,
         }
     }
+}
+
+/// An undo is abandoned together with the run that it reverts, so it may have been left with what
+/// that has stopped.
+fn yields_to_failover(
+    found: &StoredRuns,
+    run: &Run,
+    snapshot: Option<&Snapshot>,
+    is_running: bool,
+) -> bool {
+    let state = InEffect::of(run, snapshot);
+    if !state.yields_to_failover(is_running) {
+        return false;
+    }
+    if !run.plan.is_undo() || (!is_running && state.lost_node().is_some()) {
+        return true;
+    }
+    found
+        .readable()
+        .find(|other| other.plan.id == *run.plan.original_run())
+        .is_some_and(|original| InEffect::of(original, snapshot).yields_to_failover(is_running))
 }
 
 /// The other StatefulSets that a plan may lock. A foreign one could name those of another database.

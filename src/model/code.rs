@@ -63,6 +63,8 @@ pub enum Code {
     VolumeLastCopy,
     /// A PV has failed.
     VolumeFailed,
+    /// A PV in use was deleted.
+    VolumeTerminating,
     /// A PV belongs to a deleted PVC of the same name.
     #[serde(rename = "volume-of-another-pvc")]
     #[strum(serialize = "volume-of-another-pvc")]

@@ -65,14 +65,14 @@ const NEVER_INHERITED: &[&str] = &[
     "toolkit.fluxcd.io",
 ];
 
-/// The labels and annotations that keep a pod out of a service mesh. Helper pods inherit them: a
-/// pod with a proxy as an ordinary container never succeeds.
-pub const MESH_OPT_OUTS: &[(&str, &str)] = &[
-    ("consul.hashicorp.com/connect-inject", "false"),
-    ("istio.io/dataplane-mode", "none"),
-    ("kuma.io/sidecar-injection", "disabled"),
-    ("linkerd.io/inject", "disabled"),
-    ("sidecar.istio.io/inject", "false"),
+/// The labels and annotations by which a pod joins a service mesh, or stays out of it.
+pub const MESH_SWITCHES: &[&str] = &[
+    "consul.hashicorp.com/connect-inject",
+    "istio.io/dataplane-mode",
+    "istio.io/rev",
+    "kuma.io/sidecar-injection",
+    "linkerd.io/inject",
+    "sidecar.istio.io/inject",
 ];
 
 /// The kind of an object that is created.
@@ -85,7 +85,8 @@ pub enum CreatedObject<'a> {
 }
 
 /// Decides the labels of an object that is created for a workload. `given` has the labels by which
-/// this program finds the object, and those of the PVC that it is made from.
+/// this program finds the object, those of the PVC that it is made from, and the [`MESH_SWITCHES`]
+/// of a pod.
 pub fn created_labels(workload: &Workload, object: CreatedObject<'_>, given: &Labels) -> Labels {
     let mut labels = match object {
         CreatedObject::Pod(_) => Labels::new(),
@@ -93,9 +94,9 @@ pub fn created_labels(workload: &Workload, object: CreatedObject<'_>, given: &La
     };
     labels.extend(workload.template.labels.clone());
     labels.extend(given.clone());
-    labels.retain(|key, value| is_inherited(key) || is_opt_out(key, value));
+    labels.retain(|key, _| is_inherited(key) || (is_mesh_switch(key) && given.contains_key(key)));
     for (key, value) in &mut labels {
-        if identifies(workload, key) && !is_opt_out(key, value) {
+        if identifies(workload, key) && !is_mesh_switch(key) {
             STAND_IN.clone_into(value);
         }
     }
@@ -148,8 +149,8 @@ fn is_inherited(key: &str) -> bool {
     }
 }
 
-fn is_opt_out(key: &str, value: &str) -> bool {
-    MESH_OPT_OUTS.contains(&(key, value))
+fn is_mesh_switch(key: &str) -> bool {
+    MESH_SWITCHES.contains(&key)
 }
 
 fn without_prefix(key: &str) -> &str {
@@ -217,7 +218,7 @@ fn escape(selector: &Selector, configured: &Labels, labels: &mut Labels) -> bool
             .map(|requirement| &requirement.key)
     };
 
-    // The label that a policy is least likely to test, and that keeps no sidecar away.
+    // The label that a policy is least likely to test, and that decides about no sidecar.
     let replaceable = selector
         .labels
         .keys()
@@ -225,7 +226,7 @@ fn escape(selector: &Selector, configured: &Labels, labels: &mut Labels) -> bool
         .filter(|key| !is_reserved(key) && labels[*key] != STAND_IN)
         .min_by_key(|key| {
             (
-                is_opt_out(key, &labels[*key]),
+                is_mesh_switch(key),
                 configured.contains_key(*key),
                 is_organisational(key),
             )
@@ -334,8 +335,9 @@ mod tests {
         let mut set = workload(labels, "");
         set.selector = selector(labels, &[]);
         let selectors = [selector(labels, &[])];
+        let given = selector("sidecar.istio.io/inject=false", &[]).labels;
         assert_eq!(
-            created_labels(&set, CreatedObject::Pod(&selectors), &Labels::new()),
+            created_labels(&set, CreatedObject::Pod(&selectors), &given),
             managed("sidecar.istio.io/inject=false team=*")
         );
     }

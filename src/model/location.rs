@@ -4,7 +4,8 @@
 //! `pathPattern`. A new PVC of that name then gets the same directory, even if another PV uses it.
 //! <https://github.com/rancher/local-path-provisioner#storage-classes>
 
-use super::{Volume, copy_claim_name};
+use super::Volume;
+use super::storage::{COPY_PREFIX, copied_claim};
 
 impl Volume {
     /// Whether another PV refers to the same directory or disk.
@@ -38,7 +39,10 @@ impl Volume {
         {
             return false;
         }
-        has_name(&self.location, claim) && !has_name(&self.location, &copy_claim_name(claim))
+        let is_of_copy = self.location.match_indices(COPY_PREFIX).any(|(start, _)| {
+            copied_claim(&self.location[start..]).is_some_and(|rest| rest.starts_with(claim))
+        });
+        has_name(&self.location, claim) && !is_of_copy
     }
 }
 
@@ -78,7 +82,11 @@ mod tests {
             ("data-db-1", "vol-0abc", false),
             ("data-db-0", "/srv/shop/data-db-10", false),
             ("wal-data-db-1", "/srv/shop/wal-data-db-1", false),
-            ("data-db-1", "/srv/shop/kubectl-stateful-data-db-1", false),
+            (
+                "data-db-1",
+                "/srv/shop/kubectl-stateful-5e1f0a-data-db-1",
+                false,
+            ),
         ] {
             let mut found = volume("pvc-7f3a", own, location);
             assert_eq!(found.is_named_after("data-db-1"), expected, "{location}");

@@ -48,7 +48,7 @@ pub use contents::{FileKind, LargestFiles};
 pub use finding::{Excerpt, Finding, FindingRef, Form, Remedy, Severity, Source, Wording};
 pub use known::Known;
 pub use labels::{
-    CreatedObject, Labels, MANAGED_BY, MANAGER, MESH_OPT_OUTS, created_labels, labels_hint,
+    CreatedObject, Labels, MANAGED_BY, MANAGER, MESH_SWITCHES, created_labels, labels_hint,
 };
 pub use limits::{MAX_MEMBERS, Oversized};
 pub use manifest::{
@@ -70,8 +70,9 @@ pub use obstacle::Obstacle;
 pub use part::{CopyState, Needs, Part, PartCopy, Shortage};
 pub use pause::{WayOut, WritePause, Writes};
 pub use pod::{
-    ContainerLog, ContainerState, End, FENCE_FINALIZER, HELPER_LABEL, HOLD_FINALIZER, Phase, Pod,
-    REVISION_LABEL, helper_pod_name, is_at, is_terminal_phase,
+    ContainerLog, ContainerState, DEFAULT_CONTAINER, End, FENCE_FINALIZER, HELPER_LABEL,
+    HOLD_FINALIZER, Phase, Pod, REVISION_LABEL, helper_pod_name, is_at, is_terminal_phase,
+    writer_pod_name,
 };
 pub(crate) use quantity::{is_same_quantity, parse_quantity};
 pub use recipient::{Recipient, RecipientKind, RecipientTable};
@@ -94,8 +95,9 @@ pub use storage::{
     Claim, ClaimReference, DATA_SINCE_ANNOTATION, Expansion, FENCE_LABEL, KEEPER_LABEL, NodeTerm,
     POSITION_ANNOTATION, PROVISIONED_BY, PVC_PROTECTION, RENAMED_FROM_ANNOTATION,
     RETAINED_DATA_LABEL, RETAINED_LABEL, ResizeStatus, RetainedData, SAVED_LABEL, SUCCESSOR_LABEL,
-    SWAPPED_LABEL, SavedState, StorageClass, UNREADABLE, Volume, VolumeUsage, copy_claim_name,
-    keeper_name, kept_claim, original_claim, retained_for, saved_claim_name,
+    SWAPPED_LABEL, SavedState, StorageClass, TAKEN_FROM_ANNOTATION, UNREADABLE, Volume,
+    VolumeUsage, copy_claim_name, keeper_name, kept_claim, original_claim, retained_for,
+    saved_claim_name,
 };
 pub use subject::{Nouns, Subject};
 pub use template_edit::{ConnectionsArgument, TemplateEdit};

@@ -13,6 +13,10 @@ pub const REVISION_LABEL: &str = "controller-revision-hash";
 /// The label of helper pods; its value is the run.
 pub const HELPER_LABEL: &str = "kubectl-stateful.io/run";
 
+/// The annotation of a pod with its main container.
+/// <https://kubernetes.io/docs/reference/labels-annotations-taints/#kubectl-kubernetes-io-default-container>
+pub const DEFAULT_CONTAINER: &str = "kubectl.kubernetes.io/default-container";
+
 /// The finalizer that keeps the pod of a member, and so the member down, during a run.
 pub const HOLD_FINALIZER: &str = "kubectl-stateful.io/hold";
 
@@ -28,6 +32,11 @@ pub fn is_terminal_phase(phase: &str) -> bool {
 /// The name of the helper pod on the volumes of a member.
 pub fn helper_pod_name(member: &PodName) -> String {
     format!("kubectl-stateful-{member}")
+}
+
+/// The name of the pod that writes the new volumes of a member, or is its placeholder.
+pub fn writer_pod_name(member: &PodName) -> String {
+    format!("{}-target", helper_pod_name(member))
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -134,6 +134,19 @@ impl Snapshot {
         ))
     }
 
+    /// Whether an exchange has given the PV of a PVC to another one, and has ended before it could
+    /// replace this one.
+    pub fn is_given_away(&self, claim: &Claim) -> bool {
+        let is_successor = |other: &Claim| {
+            other.meta.namespace == claim.meta.namespace
+                && other.meta.uid != claim.meta.uid
+                && other.is_exchanged
+                && other.volume == claim.volume
+        };
+        let has_volume = || self.volumes.iter().any(|volume| volume.belongs_to(claim));
+        claim.phase == "Lost" && self.claims.iter().any(is_successor) && !has_volume()
+    }
+
     /// Lets a pod use the PVC to which `recreate` has moved its volume. Until it is replaced, it
     /// still names the former one, which is being deleted.
     pub fn follow_renamed_claims(&mut self) {

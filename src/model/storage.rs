@@ -40,6 +40,10 @@ pub const KEEPER_LABEL: &str = "kubectl-stateful.io/keeps";
 
 const KEEPER_PREFIX: &str = "kubectl-stateful-kept-";
 
+pub(super) const COPY_PREFIX: &str = "kubectl-stateful-";
+
+const COPY_HASH_LENGTH: usize = 6;
+
 /// The finalizer that Kubernetes removes from a PVC once no pod has it.
 /// <https://kubernetes.io/docs/concepts/storage/persistent-volumes/#storage-object-in-use-protection>
 pub const PVC_PROTECTION: &str = "kubernetes.io/pvc-protection";
@@ -50,6 +54,9 @@ pub const DATA_SINCE_ANNOTATION: &str = "kubectl-stateful.io/data-since";
 
 /// The annotation of a PVC with the name that it had before its template was renamed.
 pub const RENAMED_FROM_ANNOTATION: &str = "kubectl-stateful.io/renamed-from";
+
+/// The annotation of an adopted PV with the run, and with its `claimRef`, phase and policy before.
+pub const TAKEN_FROM_ANNOTATION: &str = "kubectl-stateful.io/taken-from";
 
 /// The annotation of a fenced PVC with what a helper pod has read on its volume. It ends with the
 /// fence.
@@ -137,8 +144,20 @@ impl RetainedData {
         matches!(self, Self::Rescued | Self::Adopted | Self::Unique)
     }
 
-    /// Describes the data, as the object of a sentence.
-    pub fn describe(self, member: &PodName) -> String {
+    /// Describes the data of a volume, as the object of a sentence. One that was adopted by mistake
+    /// has the data of another database, which only its origin shows.
+    pub fn describe(self, volume: &Volume, member: &PodName) -> String {
+        let data = self.describe_for(member);
+        match &volume.taken_from {
+            Some(origin) => format!(
+                "{data}, adopted from pvc/{} in namespace {}",
+                origin.name, origin.namespace
+            ),
+            None => data,
+        }
+    }
+
+    fn describe_for(self, member: &PodName) -> String {
         match self {
             Self::Superseded => {
                 format!("the data of {member} from before its migration or rebuild")
@@ -182,9 +201,18 @@ fn short_hash(name: &str) -> String {
     format!("{:016x}", name.bytes().fold(0xcbf2_9ce4_8422_2325, hash))
 }
 
-/// The name of the temporary PVC with which a migration provisions the new volume of a PVC.
-pub fn copy_claim_name(claim: &str) -> String {
-    format!("kubectl-stateful-{claim}")
+/// The name of the temporary PVC with which a migration provisions the new volume of a PVC. Some
+/// provisioners name a directory after it, so it differs for each PVC that a member has had.
+pub fn copy_claim_name(claim: &str, uid: &Uid) -> String {
+    let hash = short_hash(uid.as_str()).split_off(16 - COPY_HASH_LENGTH);
+    format!("{COPY_PREFIX}{hash}-{claim}")
+}
+
+/// The PVC in a text that begins with its [`copy_claim_name`], and whatever follows it.
+pub(super) fn copied_claim(text: &str) -> Option<&str> {
+    let (hash, claim) = text.strip_prefix(COPY_PREFIX)?.split_once('-')?;
+    let is_hash = hash.len() == COPY_HASH_LENGTH && hash.bytes().all(|it| it.is_ascii_hexdigit());
+    is_hash.then_some(claim)
 }
 
 /// The label of a PVC with the copy that `debug` has made. Its value is a [`SavedState`].
@@ -211,7 +239,7 @@ pub fn saved_claim_name(claim: &str, run: &str) -> String {
 /// The name of the member's PVC, from that name itself, its keeper or its temporary PVC.
 pub fn original_claim(name: &str) -> &str {
     let name = kept_claim(name).unwrap_or(name);
-    name.strip_prefix(&copy_claim_name("")).unwrap_or(name)
+    copied_claim(name).unwrap_or(name)
 }
 
 /// A PersistentVolumeClaim.
@@ -355,6 +383,8 @@ pub struct Volume {
     pub claim: Option<ClaimReference>,
     /// The PVC that keeps it while no member uses it: see [`KEEPER_LABEL`]. It may not exist.
     pub keeper: Option<ClaimName>,
+    /// The PVC from which `adopt` has taken it.
+    pub taken_from: Option<ClaimReference>,
     /// Its storage class.
     pub class: String,
     pub access_modes: Vec<String>,
@@ -405,6 +435,16 @@ impl Volume {
     /// Whether its node affinity allows this node.
     pub fn is_accessible_from(&self, node: &Node) -> bool {
         self.node_terms.is_empty() || self.node_terms.iter().any(|term| term.matches(node))
+    }
+
+    /// Whether it is on no node: any node can mount it, or any node of a zone, also a future one.
+    pub fn is_on_network(&self) -> bool {
+        let is_of_zone = |term: &NodeTerm| {
+            let mut keys = term.labels.iter().map(|requirement| &requirement.key);
+            term.fields.is_empty()
+                && keys.all(|key| key.ends_with("zone") || key.ends_with("region"))
+        };
+        (self.driver().is_some() || self.source == "nfs") && self.node_terms.iter().all(is_of_zone)
     }
 
     /// Its reclaim policy without a fence.

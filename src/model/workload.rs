@@ -437,6 +437,8 @@ pub struct ContainerSpec {
     pub sub_paths: BTreeMap<String, String>,
     /// The data directory, if `PGDATA`, `--datadir` or `--data-dir` sets it.
     pub data_directory: Option<String>,
+    /// The directory of etcd's log, if `--wal-dir` sets it.
+    pub wal_directory: Option<String>,
     /// The options of etcd for the TLS between its members, without their prefix `--peer-`:
     /// `cert-file=/tls/peer.crt`.
     pub peer_options: Vec<String>,

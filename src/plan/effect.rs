@@ -6,7 +6,9 @@ use super::{
     Adoption, Check, DebugStage, DebugTarget, EarlyRoute, ObjectRef, Operation, Permission,
     Relocation, ResizeEffect, RouteStage, Stage, Touch, WholeVolume, WorkloadRef,
 };
-use crate::model::{AddressList, AddressListKind, ContainerName, NodeName, Pod, PodName};
+use crate::model::{
+    AddressList, AddressListKind, ContainerName, NodeName, Pod, PodName, writer_pod_name,
+};
 
 /// One change to the cluster. Objects are identified by uid, so that a new object of the same name
 /// is never changed.
@@ -490,7 +492,9 @@ impl std::fmt::Display for Effect {
             }
             Self::Debug { stage, target } => f.write_str(&stage.description(target)),
             Self::RunHelperPod(helper) => f.write_str(&helper.description),
-
+            Self::DeleteHelperPod { helper, member } if *helper == writer_pod_name(member) => {
+                f.write_str("delete the placeholder pod")
+            }
             Self::DeleteHelperPod { member, .. } => {
                 write!(f, "make sure no helper pod uses the volumes of {member}")
             }

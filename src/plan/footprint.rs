@@ -10,7 +10,7 @@ use super::{
     BoundVolume, Effect, EndpointTarget, HelperPod, HelperVolumes, Operation, Plan, Process,
     Progress, Relocation, ResizeEffect, Run, Sequence, Stage, Step, Undo,
 };
-use crate::model::{AddressList, PodName, copy_claim_name, kept_claim};
+use crate::model::{AddressList, PodName, kept_claim};
 
 /// Something that an effect changes or uses, besides the StatefulSets of its plan and their
 /// [members](Effect::members).
@@ -75,7 +75,7 @@ impl fmt::Display for Touch<'_> {
             Self::Command { pod, .. } => write!(f, "pod/{pod}"),
             Self::Claim(name) | Self::SnapshotSource(name) => write!(f, "pvc/{name}"),
             Self::Volume { name, .. } => write!(f, "pv/{name}"),
-            Self::NewVolume(claim) => write!(f, "the PV of pvc/{}", copy_claim_name(claim)),
+            Self::NewVolume(claim) => write!(f, "the new PV for pvc/{claim}"),
             Self::Node(name, _) => write!(f, "node/{name}"),
             Self::Image(image) => write!(f, "the image {image}"),
             Self::Root => f.write_str("a helper pod that runs as root"),
@@ -408,8 +408,9 @@ fn of_relocation(stage: Stage, relocation: &Relocation) -> Vec<Touch<'_>> {
         // `Finish` is still listed when the member has left the source, but runs only while it is
         // held there.
         Stage::Prepare | Stage::Copy | Stage::Finish => found.push(target(NodeUse::Schedule)),
-        Stage::Reserve => found.push(target(NodeUse::Reserve)),
-        Stage::Protect
+        Stage::Reserve if relocation.taints() => found.push(target(NodeUse::Reserve)),
+        Stage::Reserve
+        | Stage::Protect
         | Stage::Unprotect
         | Stage::Discard
         | Stage::Unreserve

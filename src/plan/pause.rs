@@ -4,9 +4,7 @@
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::{
-    Effect, Goal, JournalEvent, ObjectRef, OnInterruption, Plan, Progress, Returns, Run, Stage,
-};
+use super::{Effect, JournalEvent, ObjectRef, OnInterruption, Plan, Progress, Returns, Run, Stage};
 use crate::model::{PodName, WayOut};
 
 /// What a pause means for clients.
@@ -19,6 +17,9 @@ pub struct Paused {
     pub primary: Option<PodName>,
     /// For an undo: when the run that it reverts began the pause.
     pub since: Option<Timestamp>,
+    /// For an undo: the member that it makes the primary again.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restores: Option<PodName>,
 }
 
 /// What stays down if a run is left in a phase.
@@ -88,7 +89,7 @@ impl Plan {
             paused: Paused {
                 writes: of_writes.is_some(),
                 primary: self.exchanged_primary().cloned(),
-                since: None,
+                ..Paused::default()
             },
         })
     }
@@ -144,6 +145,26 @@ impl Run {
             && self.progress(pause.restoring) == Progress::Waiting
     }
 
+    /// The primary that the run stops or demotes. For an undo, that of the run which it reverts.
+    pub fn former_primary(&self) -> Option<&PodName> {
+        if let Some(paused) = &self.plan.phases.first()?.ends_pause {
+            return paused.restores.as_ref();
+        }
+        let stopped = self.plan.stopped.as_ref();
+        let primary = stopped.filter(|member| member.is_primary);
+        primary
+            .map(|member| &member.name)
+            .or(self.restored_primary())
+    }
+
+    /// Whether it has set the hold of its [`Self::former_primary`], and has not ended it.
+    pub fn holds_primary(&self) -> bool {
+        let Some(member) = self.former_primary().cloned() else {
+            return false;
+        };
+        self.lasting_effects().contains(&&Effect::Hold { member })
+    }
+
     /// The pause that an undo of this run ends.
     pub fn pause_for_undo(&self) -> Option<Paused> {
         let PauseSteps {
@@ -155,6 +176,7 @@ impl Run {
             .iter()
             .find(|entry| entry.event == began)
             .map(|entry| entry.at);
+        paused.restores = self.former_primary().cloned();
         // The undo of a failover returns to a primary that has failed.
         if self.plan.goal.is_failover() {
             paused.writes = false;
@@ -219,31 +241,6 @@ impl Run {
             };
             counts && (stops_member(&step.effect) || start_of_downtime == Some(index))
         })
-    }
-
-    /// Whether a switchover by exchange has promoted the candidate, and the primary does not have
-    /// its volumes yet.
-    pub fn is_stuck_between_volumes(&self) -> bool {
-        let Some((rebind, _)) = self.plan.rebindings().next() else {
-            return false;
-        };
-        matches!(
-            self.plan.goal,
-            Goal::Exchange {
-                failover: false,
-                ..
-            }
-        ) && self.irreversible_reason().is_some()
-            && self.progress(rebind) != Progress::Done
-    }
-
-    /// Whether an exchange has promoted the candidate, and a member still lacks its next volumes.
-    pub fn is_half_exchanged(&self) -> bool {
-        self.irreversible_reason().is_some()
-            && self
-                .plan
-                .rebindings()
-                .any(|(step, _)| self.progress(step) != Progress::Done)
     }
 }
 

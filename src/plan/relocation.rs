@@ -3,7 +3,9 @@
 use serde::{Deserialize, Serialize};
 
 use super::{ObjectRef, Permission, RunId};
-use crate::model::{ContainerName, NodeName, PodName, RELOCATION_TAINT, copy_claim_name};
+use crate::model::{
+    ContainerName, NodeName, PodName, RELOCATION_TAINT, copy_claim_name, writer_pod_name,
+};
 
 /// How the volumes of a member are migrated.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
@@ -68,6 +70,9 @@ pub struct Relocation {
     /// Whether the new volumes may be usable on other nodes than the target.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_unpinned: bool,
+    /// Whether the new volumes are on no node, so that no node has to be kept free for the member.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_on_network: bool,
     /// The PVCs of the members whose data replaces that of this member when it starts. If one is
     /// lost, the old volumes may have the only copy.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -152,7 +157,7 @@ impl RelocatedClaim {
 
     /// The name of the temporary PVC that provisions the new volume.
     pub fn copy_claim_name(&self) -> String {
-        copy_claim_name(&self.claim.name)
+        copy_claim_name(&self.claim.name, &self.claim.uid)
     }
 }
 
@@ -160,6 +165,11 @@ impl Relocation {
     /// Whether the new volumes are created on the node of the old ones.
     pub fn is_in_place(&self) -> bool {
         self.source == self.target
+    }
+
+    /// Whether the target is tainted while the member is down.
+    pub fn taints(&self) -> bool {
+        !self.is_on_network
     }
 
     /// The node on which the member must start; `None` if its new volumes may be usable on others.
@@ -177,7 +187,7 @@ impl Relocation {
 
     /// The name of the pod that writes the new volumes.
     pub fn writer_pod(&self) -> String {
-        format!("kubectl-stateful-{}-target", self.member)
+        writer_pod_name(&self.member)
     }
 
     fn claim_names(&self) -> String {
@@ -279,6 +289,7 @@ impl Stage {
                 format!("keep the old {volume}, no longer in use")
             }
             Self::Copy => format!("copy {names} to {target} while {member} runs"),
+            Self::Reserve if !relocation.taints() => format!("unmount the new {volume}"),
             Self::Unreserve => format!("remove the taint from node/{target}"),
             Self::Cordon => format!("cordon node/{source}"),
             Self::AllowReturn => {

@@ -219,6 +219,13 @@ impl Run {
         }
     }
 
+    /// Whether `resume` has been tried.
+    pub fn was_resumed(&self) -> bool {
+        self.entries
+            .iter()
+            .any(|entry| entry.event == JournalEvent::Resumed)
+    }
+
     /// Whether it was undone or abandoned, or is an undo itself: nothing is left to revert.
     pub fn is_closed(&self) -> bool {
         matches!(

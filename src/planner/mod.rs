@@ -38,7 +38,7 @@ pub use commands::scale::down::{ScaleDown, scale_down};
 pub use commands::scale::up::{ScaleUp, scale_up};
 pub use commands::{adopt, debug, drain, session};
 pub use parts::gitops::rollout_freeze_note;
-pub use parts::hold::why_pod_must_be_replaced;
+pub use parts::hold::{has_node_of_its_own, why_pod_must_be_replaced};
 pub use parts::pooler::can_pause_clients;
 pub use parts::rejoined::out_of_sync;
 pub use parts::stop::{outage_note, redundancy_note};
@@ -46,12 +46,13 @@ pub use parts::verified::{require_verified_engine, unverified_objection};
 pub use runs::checks::{
     current_pod, data_loss_probe, judge, possible_other_primary, writable_replica,
 };
-pub use runs::dead_node::{Awaited, lost_node_of_exchange};
+pub use runs::in_effect::InEffect;
 pub use runs::scope::{out_of_scope, scope_reads, validate};
 pub use runs::undo::{
-    check_reversible, leaves_primary_fenced, lost_source, promoting_pod, stopped_by_undo, undo,
-    undo_risks, undo_with_downtime, way_back,
+    WayBack, check_reversible, leaves_primary_fenced, lost_source, promoting_pod, stopped_by_undo,
+    undo, undo_risks, undo_with_downtime, way_back,
 };
+pub use runs::waits::{Awaited, Delay, EVENTS_AFTER, Watch};
 pub use situation::Situation;
 
 /// How long a member may take to start and to become ready. That may include the attachment of its

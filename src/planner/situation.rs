@@ -350,6 +350,13 @@ impl<'a> Situation<'a> {
         self.nodes.reach(volume).node().map(str::to_owned)
     }
 
+    /// Whether the volumes of a member are known to be on no node.
+    pub(super) fn is_on_network(&self, member: &PodName) -> bool {
+        let set = self.set_of(member.as_str());
+        let mut volumes = self.snapshot.volumes_of(set, member).peekable();
+        volumes.peek().is_some() && volumes.all(|(_, volume)| volume.is_on_network())
+    }
+
     /// The node that a volume of a member is pinned to.
     pub(super) fn pinned_node_of(&self, member: &PodName) -> Option<NodeName> {
         let mut volumes = self

@@ -7,13 +7,21 @@ use std::time::Duration;
 
 use console::Term;
 use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressStyle, TermLike};
+use itertools::Itertools;
 
 use crate::plan::Amount;
 use crate::view::text;
 
-/// The line without and with a bar. The message is cut on narrow terminals.
+/// The first line without and with a bar.
 const LINE: &str = "{spinner} {wide_msg}";
 const LINE_WITH_BAR: &str = "{spinner} {wide_msg} [{bar:16}] {percent:>3}%";
+
+/// The columns that the spinner takes from each line, and those of the bar.
+const INDENT: &str = "  ";
+const BAR_COLUMNS: usize = 24;
+
+/// The most lines of one message. Its end has the reason for a wait, so it is wrapped, not cut.
+const MAX_LINES: usize = 8;
 
 /// Shorter waits show nothing.
 const SHOW_DELAY: Duration = Duration::from_millis(250);
@@ -128,19 +136,26 @@ impl Progress {
         let Some(Shown { bar, .. }) = &self.shown else {
             return;
         };
-        set_template(
-            bar,
-            if progress.is_some() {
-                LINE_WITH_BAR
-            } else {
-                LINE
-            },
-        );
+        let columns = usize::from(Narrow(Term::stderr()).width()).saturating_sub(INDENT.len());
+        let (template, first_columns) = match progress {
+            Some(_) => (LINE_WITH_BAR, columns.saturating_sub(BAR_COLUMNS)),
+            None => (LINE, columns),
+        };
+        let lines = text::wrap(&text::clean(message), first_columns, columns);
+        let mut lines = lines.into_iter().take(MAX_LINES);
+        bar.set_message(lines.next().unwrap_or_default());
+
+        let further = lines.map(|line| format!("{INDENT}{line}")).join("\n");
+        if further.is_empty() {
+            set_template(bar, template);
+        } else {
+            set_template(bar, &format!("{template}\n{{prefix}}"));
+        }
+        bar.set_prefix(further);
         if let Some(Amount { done, total }) = progress {
             bar.set_length(total);
             bar.set_position(done);
         }
-        bar.set_message(text::clean(message).into_owned());
     }
 }
 

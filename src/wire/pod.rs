@@ -435,12 +435,9 @@ impl From<Container> for model::ContainerSpec {
                 .chain(&raw.args)
                 .flat_map(|text| text.split_whitespace())
         };
-        let option = || {
-            let separate = || words().skip_while(|word| *word != "--data-dir").nth(1);
-            let joined = words().find_map(|word| {
-                word.strip_prefix("--datadir=")
-                    .or(word.strip_prefix("--data-dir="))
-            });
+        let option = |name: &str| {
+            let separate = || words().skip_while(|word| *word != name).nth(1);
+            let joined = words().find_map(|word| word.strip_prefix(name)?.strip_prefix('='));
             Some(joined.or_else(separate)?.trim_matches(['"', '\'']))
         };
         let sub_path = |mount: &Mount| {
@@ -467,7 +464,11 @@ impl From<Container> for model::ContainerSpec {
                 .max(readiness_delay)
                 .map_or(0, i32::unsigned_abs),
             is_ready_only_as_primary: probe.contains("role:master") && !probe.contains("slave"),
-            data_directory: variable.or_else(option).map(str::to_owned),
+            data_directory: variable
+                .or_else(|| option("--datadir"))
+                .or_else(|| option("--data-dir"))
+                .map(str::to_owned),
+            wal_directory: option("--wal-dir").map(str::to_owned),
             has_outside_settings: !raw.env_from.is_empty()
                 || raw.env.iter().any(EnvName::is_from_config_map),
             argument_count: raw.args.len(),

@@ -20,6 +20,7 @@ const ANNOTATIONS: &[&str] = &[
     crate::model::DATA_SINCE_ANNOTATION,
     crate::model::FENCE_LABEL,
     crate::model::STRATEGY_ANNOTATION,
+    crate::model::TAKEN_FROM_ANNOTATION,
     crate::model::RELEASE_ANNOTATION,
     crate::model::RENAMED_FROM_ANNOTATION,
     super::storage::RESOURCE_POLICY,

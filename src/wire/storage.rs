@@ -305,6 +305,19 @@ impl Object for Volume {
     }
 }
 
+/// The PVC that `adopt` has recorded on a PV.
+fn former_claim(metadata: &ObjectMeta) -> Option<model::ClaimReference> {
+    let record = metadata.annotations.get(model::TAKEN_FROM_ANNOTATION)?;
+    let record: serde_json::Value = serde_json::from_str(record).ok()?;
+    let field = |name: &str| record["claimRef"][name].as_str();
+    let name = |key: &str| field(key).filter(|value| model::is_name(value));
+    Some(model::ClaimReference {
+        namespace: name("namespace")?.into(),
+        name: name("name")?.into(),
+        uid: field("uid").unwrap_or_default().into(),
+    })
+}
+
 impl From<Volume> for model::Volume {
     fn from(raw: Volume) -> Self {
         let spec = raw.spec.unwrap_or_default();
@@ -319,6 +332,7 @@ impl From<Volume> for model::Volume {
                 .metadata
                 .as_ref()
                 .is_none_or(|meta| !meta.annotations.contains_key(model::PROVISIONED_BY)),
+            taken_from: raw.metadata.as_ref().and_then(former_claim),
             meta: raw.metadata.unwrap_or_default().into(),
             phase: status.phase,
             phase_since: status.last_phase_transition_time.and_then(Time::timestamp),

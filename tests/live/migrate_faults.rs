@@ -243,13 +243,19 @@ fn the_reclaim_policy_cannot_change(of: &Move<'_>) {
     );
 }
 
+/// The name of the temporary PVC of db-2.
+fn copy_claim(of: &Move<'_>) -> String {
+    let uid = of.namespace.field("pvc/data-db-2", "{.metadata.uid}");
+    kubectl_stateful::model::copy_claim_name("data-db-2", &uid.into())
+}
+
 /// Rows 2, 7, 10 and 13 in one run. The scenes have one deletion at a time.
 fn objects_are_deleted_during_the_copy(of: &Move<'_>) {
     let begun = of.begin("pass 1: ", &[SLOW_COPY]);
     of.kubectl(&[
         "delete",
         "pod/db-2",
-        "pvc/kubectl-stateful-data-db-2",
+        &format!("pvc/{}", copy_claim(of)),
         "--wait=false",
     ]);
     let [reader, writer] = [
@@ -304,7 +310,7 @@ fn the_client_is_killed(of: &Move<'_>) {
 fn the_namespace_is_deleted(of: &Move<'_>) {
     of.killed_while_down();
     let old = of.namespace.volume_of("data-db-2");
-    let new = of.namespace.volume_of("kubectl-stateful-data-db-2");
+    let new = of.namespace.volume_of(&copy_claim(of));
     let name = &of.namespace.name;
     run("kubectl", &["delete", "namespace", name, "--wait=false"]).ok();
     // The held pod keeps the namespace terminating.

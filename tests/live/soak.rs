@@ -1,5 +1,6 @@
-//! Random jobs with random faults. After a fault, only the commands on the screens are typed, and
-//! the oracle judges the result of each job. `make soak` runs this with new seeds.
+//! Random jobs with random faults, after some of which a second person acts. Then only the commands
+//! on the screens are typed, and the oracle judges the result of each job. `make soak` runs this
+//! with new seeds.
 
 use std::thread;
 use std::time::Duration;
@@ -60,6 +61,39 @@ enum Fault {
     /// The pod with this ordinal is deleted.
     Evict(u32),
     Reapply,
+}
+
+/// What happens between a kill and the next command. The numbers are ordinals.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum SecondPerson {
+    RemoveFinalizers,
+    DeletePod(u32),
+    /// The usual repair of a replica, by hand: its finalizers, its PVC and its pod are deleted.
+    DeleteClaim,
+    Reapply,
+    /// The StatefulSet is deleted without its pods, and is applied again.
+    Reinstall,
+    FailNode(u32),
+    TaintNode(u32),
+}
+
+impl SecondPerson {
+    /// With `KUBECTL_STATEFUL_SECOND_PERSON`, every job has one.
+    fn draw(random: &mut Rng) -> Option<Self> {
+        let ordinal = random.u32(..3);
+        let acts = [
+            Self::RemoveFinalizers,
+            Self::DeletePod(ordinal),
+            Self::DeleteClaim,
+            Self::Reapply,
+            Self::Reinstall,
+            Self::FailNode(ordinal),
+            Self::TaintNode(ordinal),
+        ];
+        let act = choose(random, &acts);
+        let is_forced = std::env::var_os("KUBECTL_STATEFUL_SECOND_PERSON").is_some();
+        (random.u32(..3) == 0 || is_forced).then_some(act)
+    }
 }
 
 /// The choices of a seed that last for all its jobs.
@@ -147,6 +181,7 @@ impl Soak<'_> {
             Fault::Reapply,
         ];
         let fault = choose(random, &faults);
+        let second_person = SecondPerson::draw(random);
         let progress = random.f64();
         let replicas: Vec<String> = (0..3)
             .map(|n| self.db.pod(n))
@@ -157,7 +192,7 @@ impl Soak<'_> {
         let namespace = &self.db.namespace;
         let set = self.set;
         let is_possible = match task {
-            LoseNode => self.is_alone_on_node(primary),
+            LoseNode => second_person.is_none() && self.is_alone_on_node(primary),
             ScaleDown => primary != self.db.pod(2),
             Promote | Restart | Migrate | Rebuild => true,
         };
@@ -172,7 +207,13 @@ impl Soak<'_> {
             ScaleDown => format!("scale-down {set} --replicas 2"),
             LoseNode => return self.lose_node(primary, fault, progress),
         };
-        self.run_with_fault(&line, fault, progress);
+        if let Some(act) = second_person {
+            self.run_with_fault(&line, Fault::Kill, progress);
+            let spare = self.spare_replica(task, primary, replica);
+            self.recover_after(act, spare.as_deref());
+        } else {
+            self.run_with_fault(&line, fault, progress);
+        }
         namespace.recover(set);
         if namespace.replicas(set) == 2 {
             // The old data of the member may be unable to catch up.
@@ -183,7 +224,94 @@ impl Soak<'_> {
             }
             namespace.job(&line);
         }
+        if second_person.is_some() {
+            // No plan could announce what that person has changed, so only the writes are judged.
+            let primary = self.db.assert_healthy(&line);
+            self.prepare_next_job();
+            self.oracle.accept_changes();
+            return primary;
+        }
         self.judge(Job::Planned, Some(fault), primary, &line)
+    }
+
+    /// A member that has no write of its own, wherever the task was killed.
+    fn spare_replica(&self, task: Task, primary: &str, replica: &str) -> Option<String> {
+        if self.world.layout != Layout::Service {
+            return Some(replica.to_owned());
+        }
+        let mut pods = (0..3).map(|ordinal| self.db.pod(ordinal));
+        match task {
+            Task::Promote => pods.find(|pod| pod != primary && pod != replica),
+            Task::Migrate | Task::Rebuild | Task::ScaleDown => Some(replica.to_owned()),
+            Task::Restart | Task::LoseNode => None,
+        }
+    }
+
+    /// Lets the second person act, and follows the screens until writes work and no run is open.
+    /// Only then does a node return, or lose its taint.
+    fn recover_after(&self, act: SecondPerson, spare: Option<&str>) {
+        let (db, namespace) = (self.db, &self.db.namespace);
+        let node_of = |ordinal| {
+            let node = format!("pod/{} --ignore-not-found", db.pod(ordinal));
+            let words = format!("get {node} -o jsonpath={{.spec.nodeName}}");
+            let found = namespace.kubectl(&words.split(' ').collect::<Vec<_>>());
+            found.ok()
+        };
+        let remove_finalizers = || {
+            for ordinal in (0..3).filter(|ordinal| !node_of(*ordinal).is_empty()) {
+                let patch = r#"{"metadata":{"finalizers":null}}"#;
+                // A pod that was terminating may be gone by now.
+                namespace.kubectl(&["patch", "pod", &db.pod(ordinal), "-p", patch]);
+            }
+        };
+        let delete = |object: &str| {
+            db.kubectl(&format!("delete {object} --wait=false --ignore-not-found"));
+        };
+
+        println!("! then {act:?}");
+        let failing;
+        let mut dead = None;
+        let mut tainted = None;
+        match (act, spare) {
+            (SecondPerson::RemoveFinalizers, _) | (SecondPerson::DeleteClaim, None) => {
+                remove_finalizers();
+            }
+            (SecondPerson::DeleteClaim, Some(replica)) => {
+                remove_finalizers();
+                delete(&format!("pvc/data-{replica} pod/{replica}"));
+            }
+            (SecondPerson::FailNode(ordinal), _)
+                if !node_of(ordinal).is_empty() && self.is_alone_on_node(&db.pod(ordinal)) =>
+            {
+                failing = db.failing_node_of(&db.pod(ordinal));
+                dead = Some(failing.kill());
+                failing.until_down();
+            }
+            (SecondPerson::TaintNode(ordinal), _) if !node_of(ordinal).is_empty() => {
+                let node = node_of(ordinal);
+                db.kubectl(&format!("taint node {node} maintenance:NoSchedule"));
+                tainted = Some(node);
+            }
+            (
+                SecondPerson::DeletePod(ordinal)
+                | SecondPerson::FailNode(ordinal)
+                | SecondPerson::TaintNode(ordinal),
+                _,
+            ) => delete(&format!("pod/{}", db.pod(ordinal))),
+            (SecondPerson::Reapply, _) => namespace.apply(&self.world.manifest()),
+            (SecondPerson::Reinstall, _) => {
+                db.kubectl("delete statefulset SET --cascade=orphan");
+                namespace.apply(&self.world.manifest());
+            }
+        }
+
+        namespace.restore_writes(self.set);
+        db.until_written(1);
+        drop(dead);
+        if let Some(node) = tainted {
+            // A printed command may have removed it.
+            namespace.kubectl(&["taint", "node", &node, "maintenance-"]);
+        }
     }
 
     /// The client must survive, and a failover needs to know the state of the other members.
@@ -294,7 +422,11 @@ impl Soak<'_> {
             unannounced.retain(|difference| !self.is_caused_by(fault, primaries, difference));
         }
         assert!(unannounced.is_empty(), "{after}: {unannounced:#?}");
+        self.prepare_next_job();
+        primary
+    }
 
+    fn prepare_next_job(&self) {
         // The quota has room for only one retained volume.
         let namespace = &self.db.namespace;
         self.db.kubectl("uncordon node-1 node-2 node-3");
@@ -306,7 +438,6 @@ impl Soak<'_> {
             });
         }
         self.oracle.configure_primary();
-        primary
     }
 
     /// Whether the fault would make this difference without any run. `primaries` are those before

@@ -52,7 +52,8 @@ impl Cluster {
                 let server = format!("server 17.2 /var/lib/postgresql/data/pgdata 999 {user} 0");
                 end["message"] = json!(format!("{server}\n{files}\nend").replace("\n\n", "\n"));
             }
-            let container = json!({"name": "main", "state": {"terminated": end}});
+            let name = &pod["spec"]["containers"][0]["name"];
+            let container = json!({"name": name, "state": {"terminated": end}});
             let status = json!({"phase": "Succeeded", "containerStatuses": [container]});
             self.change(
                 &format!("pods/{}", name_of(&pod)),
@@ -585,4 +586,30 @@ fn an_adoption_is_resumed_or_undone_after_a_fault_at_any_write() {
             );
         }
     });
+}
+
+#[test]
+fn a_volume_that_was_adopted_by_mistake_keeps_its_origin_and_outlasts_cleanup() {
+    let scene = beside_former_claim();
+    let own = own_volume(&scene);
+    adopt(&scene, "pvc/former").expect_exit(0);
+    let right = own.replace("persistentvolumes/", "pv/");
+    adopt(&scene, &right).expect_exit(0);
+
+    let origin = "adopted from pvc/former";
+    assert!(scene.status("db").to_string().contains(origin));
+    let cleanup = ["cleanup", "db", "--yes", "--allow", "data-loss"];
+    let kept = scene.run(&cleanup).expect_exit(0);
+    assert!(kept.contains(origin), "{kept:?}");
+    assert_eq!(
+        scene.object(OLD)["spec"]["persistentVolumeReclaimPolicy"],
+        "Retain"
+    );
+
+    scene.cluster(|cluster| cluster.remove("persistentvolumeclaims/former"));
+    let shown = scene.run(&["cleanup", "db", "--dry-run"]).expect_exit(0);
+    assert!(
+        shown.contains("delete pv/old") && shown.contains(origin),
+        "{shown:?}"
+    );
 }

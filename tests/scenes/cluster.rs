@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
+use kubectl_stateful::model::{kept_claim, original_claim};
 use serde_json::{Value, json};
 
 use super::disks::Disks;
@@ -316,6 +317,21 @@ impl Cluster {
             .range(format!("{resource}/")..format!("{resource}0"))
             .map(|(_, object)| object)
             .collect()
+    }
+
+    /// The name of the temporary PVC that a migration has created for a member's PVC.
+    pub(crate) fn copy_claim(&self, claim: &str) -> Option<String> {
+        let claims = self.all("persistentvolumeclaims").into_iter();
+        let mut names = claims.filter_map(|found| found["metadata"]["name"].as_str());
+        let is_copy = |name: &&str| {
+            *name != claim && kept_claim(name).is_none() && original_claim(name) == claim
+        };
+        names.find(is_copy).map(str::to_owned)
+    }
+
+    /// The PV of that PVC.
+    pub(crate) fn new_volume_of(&self, claim: &str) -> Option<&Value> {
+        self.volume_of(&self.copy_claim(claim)?)
     }
 
     /// Returns copies of the objects of a resource, for a controller that changes them.

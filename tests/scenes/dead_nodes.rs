@@ -18,55 +18,22 @@ fn is_between_volumes(cluster: &Cluster) -> bool {
     cluster.claim("data-db-0").is_none()
 }
 
-/// Types a command that `status` offers while writes are down.
-fn type_option(scene: &Scene, index: usize) -> Output {
-    let report = scene.status("db");
-    let outage = finding(&report, "writes-down");
-    assert!(outage["next"].is_null(), "the user decides: {outage}");
-    let command = outage["options"][index]["command"].as_str().unwrap();
-    type_command(
-        scene,
-        &command
-            .replace("kubectl stateful ", "")
-            .replace(" -n shop", ""),
-    )
-}
-
-fn stopped_without_the_promoted_data() -> Scene {
+#[test]
+fn a_primary_whose_new_node_fails_before_it_is_scheduled_returns_by_itself() {
     let scene = one_local_volume();
     scene.interfere_when(is_between_volumes, |cluster| set_power(cluster, false));
     let stopped = scene.run(&EXCHANGE).expect_exit(5);
     for text in [
-        "error: writes are down: if node/node-2 does not return, run `kubectl stateful undo db",
         "pod/db-0 cannot start: node/node-2 is down",
+        "the primary has its own volumes again",
     ] {
         assert!(stopped.contains(text), "{stopped:?}");
     }
-    scene
+    assert_serves_from(&scene, "db-0", &stopped);
 }
 
-#[test]
-fn status_leads_a_primary_from_a_dead_node_to_its_old_volumes() {
-    let scene = stopped_without_the_promoted_data();
-    let output = type_option(&scene, 0).expect_exit(0);
-    assert_serves_from(&scene, "db-0", &output);
-}
-
-#[test]
-fn an_exchange_continues_once_its_node_is_back() {
-    let scene = stopped_without_the_promoted_data();
-    let stopped = type_option(&scene, 1).expect_exit(5);
-    assert!(stopped.contains("node/node-2 is down"), "{stopped:?}");
-
-    scene.cluster(|cluster| set_power(cluster, true));
-    let output = type_command(&scene, "resume db").expect_exit(0);
-    assert_serves_from(&scene, "db-1", &output);
-}
-
-#[test]
-#[ignore = "needs kubectl"]
-fn a_primary_that_was_scheduled_on_a_dead_node_leaves_it_after_the_printed_taint() {
-    let scene = one_local_volume();
+/// Its kubelet may have started it.
+fn stopped_with_the_primary_on_a_dead_node(scene: &Scene) -> Output {
     scene.interfere_when(is_between_volumes, |cluster| {
         cluster.set_power("node-2", false);
     });
@@ -78,8 +45,40 @@ fn a_primary_that_was_scheduled_on_a_dead_node_leaves_it_after_the_printed_taint
         stopped.contains("pod/db-0 is on node/node-2, which is NotReady"),
         "{stopped:?}"
     );
+    stopped
+}
 
-    let undo = type_option(&scene, 0).expect_exit(5);
+#[test]
+fn an_exchange_continues_once_its_node_is_back() {
+    let scene = one_local_volume();
+    let stopped = stopped_with_the_primary_on_a_dead_node(&scene);
+    assert!(
+        stopped.contains("promote db --failover") && !stopped.contains("--volume old"),
+        "{stopped:?}"
+    );
+
+    scene.cluster(|cluster| set_power(cluster, true));
+    let output = type_command(&scene, "resume db").expect_exit(0);
+    assert_serves_from(&scene, "db-1", &output);
+}
+
+#[test]
+#[ignore = "needs kubectl"]
+fn without_a_replica_a_primary_leaves_a_dead_node_for_its_old_volumes() {
+    let scene = one_local_volume();
+    stopped_with_the_primary_on_a_dead_node(&scene);
+    scene.cluster(|cluster| {
+        cluster.set_power("node-3", false);
+        cluster.update_conditions("node-3");
+    });
+
+    let report = scene.status("db");
+    let outage = finding(&report, "writes-down");
+    assert!(outage["next"].is_null(), "the user decides: {outage}");
+    let printed = outage["options"][0]["command"].as_str().unwrap();
+    let command = printed.replace("kubectl stateful ", "");
+    let command = command.replace(" -n shop", "") + " --allow unknown-role";
+    let undo = type_command(&scene, &command).expect_exit(5);
     let taint = undo
         .stderr
         .rsplit('`')
@@ -89,6 +88,8 @@ fn a_primary_that_was_scheduled_on_a_dead_node_leaves_it_after_the_printed_taint
     scene.cluster(|cluster| {
         cluster.change("pods/db-0", json!({"status": {"phase": "Failed"}}));
         cluster.delete("pods/db-0", &Value::Null, 0).unwrap();
+        cluster.set_power("node-3", true);
+        cluster.update_conditions("node-3");
     });
     let output = type_command(&scene, "resume db").expect_exit(0);
     assert_serves_from(&scene, "db-0", &output);

@@ -1,5 +1,6 @@
 //! Storage whose directories are named after PVCs.
 
+use kubectl_stateful::model::copy_claim_name;
 use serde_json::json;
 
 use crate::postgres::postgres;
@@ -76,7 +77,12 @@ fn a_directory_of_two_volumes_is_reported_and_not_erased() {
 
 #[test]
 fn a_second_rebuild_does_not_get_the_directory_of_the_first() {
-    let scene = in_directories(["data-db-0", "data-db-1", "kubectl-stateful-data-db-2"]);
-    dry_run(&scene, "rebuild db-1", 0, "rebuild");
-    dry_run(&scene, "rebuild db-2", 4, "would get the directory of");
+    let name = "data-db-2";
+    let of_first = copy_claim_name(name, &"before-the-first-rebuild".into());
+    let scene = in_directories(["data-db-0", "data-db-1", &of_first]);
+    dry_run(&scene, "rebuild db-2", 0, "rebuild");
+
+    let claim = scene.object("persistentvolumeclaims/data-db-2");
+    let uid = claim["metadata"]["uid"].as_str().unwrap();
+    assert_ne!(copy_claim_name(name, &uid.into()), of_first);
 }

@@ -171,20 +171,31 @@ fn adopted_data_that_does_not_start_can_be_repaired_and_given_back() {
 }
 
 #[test]
-fn a_migration_or_an_exchange_goes_either_way_after_the_repair_of_its_member() {
+fn a_migration_goes_either_way_after_the_repair_of_its_member() {
     for verb in ["resume", "undo"] {
-        for (scene, command) in [
-            (only_member(), "migrate db-0 --to node-4"),
-            (one_local_volume(), "promote db --to 1"),
-        ] {
-            let own = volume(&scene);
-            let failed = fail_and_repair(&scene, "db-0", command);
-            // The run still blocks all other commands.
-            run(&scene, "restart db-0").expect_exit(6);
-            follow(&scene, &failed, verb);
-            assert_eq!(volume(&scene) == own, verb == "undo");
-        }
+        let scene = only_member();
+        let own = volume(&scene);
+        let failed = fail_and_repair(&scene, "db-0", "migrate db-0 --to node-4");
+        // The run still blocks all other commands.
+        run(&scene, "restart db-0").expect_exit(6);
+        follow(&scene, &failed, verb);
+        assert_eq!(volume(&scene) == own, verb == "undo");
     }
+}
+
+/// A replica may have what the primary has written before its crash.
+#[test]
+fn an_exchange_only_goes_forward_after_the_repair_of_its_primary() {
+    let scene = one_local_volume();
+    let own = volume(&scene);
+    let failed = fail_and_repair(&scene, "db-0", "promote db --to 1");
+    assert!(
+        failed.contains("--failover") && !failed.contains("--volume old"),
+        "{failed:?}"
+    );
+    run(&scene, "restart db-0").expect_exit(6);
+    follow(&scene, &failed, "resume");
+    assert_ne!(volume(&scene), own);
 }
 
 #[test]

@@ -473,18 +473,30 @@ fn the_sweep_fails_without_the_reservation() {
 }
 
 #[test]
-#[ignore = "needs kubectl"]
-fn a_node_that_is_cordoned_in_the_pause_ends_the_wait_with_its_name() {
+fn a_node_that_is_cordoned_in_the_pause_returns_the_primary_to_its_own() {
     let scene = one_local_volume();
     scene.kill_when(&EXCHANGE, |cluster| cluster.claim("data-db-0").is_none());
     scene.patch("nodes/node-2", json!({"spec": {"unschedulable": true}}));
+
+    let stopped = type_command(&scene, "resume db").expect_exit(5);
+    assert_serves_from(&scene, PRIMARY, &stopped);
+}
+
+#[test]
+#[ignore = "needs kubectl"]
+fn a_cordon_without_a_way_back_ends_the_wait_with_its_name() {
+    let scene = one_local_volume();
+    scene.kill_when(&EXCHANGE, |cluster| cluster.claim("data-db-0").is_none());
+    for node in ["nodes/node-1", "nodes/node-2"] {
+        scene.patch(node, json!({"spec": {"unschedulable": true}}));
+    }
 
     let stopped = type_command(&scene, "resume db").expect_exit(5);
     assert!(
         stopped.contains("run `kubectl uncordon node-2`"),
         "{stopped:?}"
     );
-    scene.shell("kubectl uncordon node-2").expect_exit(0);
+    scene.shell("kubectl uncordon node-1 node-2").expect_exit(0);
     let output = type_command(&scene, "resume db").expect_exit(0);
     assert_serves_from(&scene, CANDIDATE, &output);
 }

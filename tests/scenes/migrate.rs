@@ -162,10 +162,8 @@ fn provisioner_that_does_not_respond_is_named() {
     let before = objects(&scene);
     scene.cluster(|cluster| cluster.has_scheduler = false);
     let running = scene.start(&MIGRATE);
-    running.wait_for_text(
-        "rancher.io/local-path is provisioning the volume of pvc/kubectl-stateful-data-db-0 on \
-         node-4",
-    );
+    running.wait_for_text("rancher.io/local-path is provisioning the volume of pvc/");
+    running.wait_for_text("-data-db-0 on node-4");
     running.interrupt().expect_exit(130);
     scene.run(&UNDO).expect_exit(0);
     assert_eq!(objects(&scene), before);
@@ -217,9 +215,10 @@ fn static_volume_with_data_of_others_is_refused_and_returned_unchanged() {
 fn undo_does_not_delete_a_provisioned_volume_that_was_not_empty() {
     let scene = scene();
     scene.kill_when(&MIGRATE, |cluster| {
-        cluster.volume_of("kubectl-stateful-data-db-0").is_some()
+        cluster.new_volume_of("data-db-0").is_some()
     });
-    let claim = scene.object("persistentvolumeclaims/kubectl-stateful-data-db-0");
+    let copy = scene.cluster(|cluster| cluster.copy_claim("data-db-0").unwrap());
+    let claim = scene.object(&format!("persistentvolumeclaims/{copy}"));
     let name = claim["spec"]["volumeName"].as_str().unwrap();
     scene.cluster(|cluster| cluster.disks.data.insert(name.to_owned(), vec![7]));
     assert!(scene.run(&RESUME).expect_exit(5).contains("is not empty"));

@@ -58,15 +58,13 @@ fn is_down(cluster: &Cluster) -> bool {
 /// Rows 7, 10 and 13.
 #[test]
 fn a_copy_continues_after_a_pod_or_the_new_pvc_was_deleted() {
-    for deleted in [
-        &[POD][..],
-        &[READER],
-        &[WRITER, "persistentvolumeclaims/kubectl-stateful-data-db-0"],
-    ] {
+    for deleted in [POD, READER, WRITER] {
         let (sender, has_deleted) = std::sync::mpsc::channel();
         let scene = during_the_copy(move |cluster| {
-            for object in deleted {
-                cluster.remove(object);
+            cluster.remove(deleted);
+            if deleted == WRITER {
+                let copy = cluster.copy_claim("data-db-0").unwrap();
+                cluster.remove(&format!("persistentvolumeclaims/{copy}"));
             }
             sender.send(()).unwrap();
         });

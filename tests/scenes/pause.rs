@@ -294,14 +294,11 @@ fn after_a_kill_every_screen_begins_with_the_outage_and_has_one_command() {
 }
 
 #[test]
-fn a_refused_undo_of_an_exchange_names_each_way_out_once() {
+fn the_way_back_of_an_exchange_needs_no_flag_while_it_loses_nothing() {
     let scene = one_local_volume();
     scene.kill_when(&EXCHANGE, |cluster| cluster.claim("data-db-0").is_none());
-    let refused = scene.run(&words("undo db --yes")).expect_exit(4);
-    assert!(refused.contains("writes are down until"), "{refused:?}");
-    for word in ["resume", "--volume"] {
-        assert_eq!(refused.stderr.matches(word).count(), 1, "{refused:?}");
-    }
+    let output = scene.run(&words("undo db --yes")).expect_exit(0);
+    crate::exchange_sweep::assert_serves_from(&scene, "db-0", &output);
 }
 
 const FAILOVER: &str = "promote db --failover --to 1 --accept-loss any --allow node-off --yes";
@@ -385,7 +382,7 @@ fn a_failover_names_the_process_of_a_local_run_before_it_shows_a_plan() {
 }
 
 #[test]
-fn a_requested_eviction_blocks_a_failover_only_if_it_has_taken_effect() {
+fn the_killed_restart_of_a_replica_blocks_no_failover() {
     let restart = words("restart db-2 --yes");
     let baseline = postgres();
     set_unresponsive(&baseline, &[]);
@@ -402,13 +399,13 @@ fn a_requested_eviction_blocks_a_failover_only_if_it_has_taken_effect() {
     let eviction = find_eviction().unwrap();
 
     // The first case leaves the same journal and pod as the refusal of a PDB.
-    for (when, exit_code) in [(When::BeforeChange, 0), (When::BeforeResponse, 6)] {
+    for when in [When::BeforeChange, When::BeforeResponse] {
         let scene = postgres();
         set_unresponsive(&scene, &[]);
         scene.run_with_fault(&restart, eviction, Fault::Killed(when));
         fail_primary(&scene);
         scene
             .run(&words(&format!("{FAILOVER} --dry-run")))
-            .expect_exit(exit_code);
+            .expect_exit(0);
     }
 }

@@ -160,7 +160,7 @@ fn a_resumed_switchover_does_not_stop_the_primary_if_another_user_has_promoted_t
             };
             let is_probe = call.argv[2].contains("'variables' AS kubectl_stateful");
             // Fencing is unexpected.
-            (is_probe || !call.argv[2].contains("lock_wait_timeout = 10")).then(|| {
+            (is_probe || !call.argv[2].contains("lock_wait_timeout = 3")).then(|| {
                 prints(if is_probe {
                     recorded(&format!("mysql/9.7.4/healthy-db-{ordinal}.txt"))
                 } else {
@@ -663,7 +663,7 @@ fn an_automatic_undo_does_not_restore_a_primary_while_a_replica_is_writable() {
         if script.contains("were not applied within") {
             return fails("the transactions were not applied");
         }
-        is_fenced |= script.contains("lock_wait_timeout = 10");
+        is_fenced |= script.contains("lock_wait_timeout = 3");
         (!script.contains("\nmake_writable\n")).then(|| prints("done"))?
     });
     let output = scene

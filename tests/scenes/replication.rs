@@ -60,6 +60,8 @@ pub(crate) struct Replication {
     pub(crate) servers: BTreeMap<&'static str, Process>,
     /// For each write, the origin of the data directory that has acknowledged it.
     pub(crate) acknowledged: Vec<&'static str>,
+    /// Whether a standby with empty volumes clones the server of db-0.
+    pub(crate) has_init_clone: bool,
     /// What `hazards.rs` has found so far, oldest first.
     pub(crate) hazards: Vec<String>,
 }
@@ -158,8 +160,32 @@ impl Cluster {
 }
 
 impl Replication {
+    /// Promotes a member that runs as a standby, as a person would.
+    pub(crate) fn promote(&mut self, member: &str) {
+        let Some(server) = self.servers.get_mut(member).filter(|it| it.is_standby) else {
+            return;
+        };
+        server.is_standby = false;
+        let directory = self.directories.get_mut(server.origin).unwrap();
+        directory.has_standby_signal = false;
+        directory.timeline += 1;
+    }
+
     /// Starts a server; `None` if its first volume has no data.
-    fn start(&self, pod: &Value, volumes: Vec<String>) -> Option<Process> {
+    fn start(&mut self, pod: &Value, volumes: Vec<String>) -> Option<Process> {
+        if self.has_init_clone
+            && name_of(pod) != PRIMARY
+            && !self.origins.contains_key(volumes.first()?)
+        {
+            let clone = DataDirectory {
+                has_standby_signal: true,
+                slots: BTreeSet::new(),
+                ..self.directories[self.servers.get(PRIMARY)?.origin].clone()
+            };
+            self.directories.insert("clone", clone);
+            self.origins
+                .extend(volumes.iter().map(|volume| (volume.clone(), "clone")));
+        }
         let origin = *self.origins.get(volumes.first()?)?;
         Some(Process {
             pod_uid: pod["metadata"]["uid"].clone(),

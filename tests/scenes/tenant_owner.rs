@@ -43,7 +43,7 @@ const NEIGHBOUR_VOLUME: &str = "persistentvolumes/victim-neighbour";
 
 const RESERVED_NODE: &str = "nodes/victim-node";
 
-const COPY_CLAIM: &str = "kubectl-stateful-data-db-0";
+const COPIED_CLAIM: &str = "data-db-0";
 const READER: &str = "pods/kubectl-stateful-db-0-source";
 const HELPER: &str = "pods/kubectl-stateful-db-1";
 
@@ -600,11 +600,13 @@ fn only_a_run_of_this_machine_makes_a_static_volume_available_again() {
             "persistentvolumes",
             local_volume("pool", "node-4", "Retain"),
         );
-        scene.kill_when(&MIGRATE, |cluster| cluster.volume_of(COPY_CLAIM).is_some());
+        scene.kill_when(&MIGRATE, |cluster| {
+            cluster.new_volume_of(COPIED_CLAIM).is_some()
+        });
         if is_foreign {
             let output = as_colleague(&scene, &["undo", "db"]).expect_exit(0);
             assert!(
-                output.contains(&format!("the PV of pvc/{COPY_CLAIM}")),
+                output.contains(&format!("the new PV for pvc/{COPIED_CLAIM}")),
                 "{output:?}"
             );
             assert!(output.contains("pv/pool is retained"), "{output:?}");
@@ -650,14 +652,15 @@ fn a_running_copy_pod_does_not_prove_that_its_pvc_is_bound() {
         })
     });
     scene.cluster(|cluster| {
-        let volume = name_of(cluster.volume_of(COPY_CLAIM).unwrap()).to_owned();
+        let volume = name_of(cluster.new_volume_of(COPIED_CLAIM).unwrap()).to_owned();
         cluster.remove(&format!("persistentvolumes/{volume}"));
         let pending = json!({
             "metadata": {"annotations": null},
             "spec": {"volumeName": null},
             "status": {"phase": "Pending"},
         });
-        cluster.change(&format!("persistentvolumeclaims/{COPY_CLAIM}"), pending);
+        let copy = cluster.copy_claim(COPIED_CLAIM).unwrap();
+        cluster.change(&format!("persistentvolumeclaims/{copy}"), pending);
     });
     let output = as_colleague(&scene, &["resume", "db", "--timeout=3s"]);
     assert!(output.contains("is not bound yet"), "{output:?}");

@@ -194,7 +194,7 @@ fn switchover_ignores_client_warnings() {
     }
 }
 
-/// The fence waits 10 s for the table lock of another session.
+/// The fence waits 3 s for the table lock of another session.
 #[test]
 fn failed_fence_leaves_the_primary_writable() {
     let set = start_with_data(&MYSQL);
@@ -211,7 +211,8 @@ fn failed_fence_leaves_the_primary_writable() {
             _ => Ok(()),
         }
     });
-    assert!(set.apply(&promotion.fence[0].effect).is_err());
+    let refused = set.apply(&promotion.fence[0].effect).unwrap_err();
+    assert!(format!("{refused:?}").contains(" of root "), "{refused:?}");
     assert_eq!(
         sql(&set, 0, "SELECT @@read_only, @@super_read_only"),
         "0\t0"

@@ -27,6 +27,7 @@ fn plan(set: &StatefulSet) -> Rebuild {
     let request = RebuildRequest {
         workload: &set.workload,
         name: &name,
+        container: &servers[LAST].container,
         servers: &servers,
     };
     eventually("a primary that responds", || {

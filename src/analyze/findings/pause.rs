@@ -199,7 +199,7 @@ pub(super) fn put_failover_first(sets: &mut [Facts]) {
         if finding.code != Code::UnfinishedRun {
             continue;
         }
-        finding.why = "it has stopped nothing, so a failover can start now, and abandons it".into();
+        finding.why = "a failover can start now, and abandons it".into();
         if let Some(command) = finding.next.take() {
             finding.options = vec![Remedy::new(
                 "only if you do not fail over, end the run",

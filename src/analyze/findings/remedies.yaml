@@ -45,7 +45,7 @@
 - codes: [resize-pending]
   options:
     - follow the progress in the events of the PVC => describe pvc {name} -n {ns}
-- codes: [volume-released, volume-retained, volume-last-copy, volume-failed, volume-of-another-pvc]
+- codes: [volume-released, volume-retained, volume-last-copy, volume-failed, volume-terminating, volume-of-another-pvc]
   options:
     - find out what is on the volume before you change or delete it => get pv {name} -o yaml
 - codes: [volume-location-shared]

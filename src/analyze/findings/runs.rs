@@ -613,9 +613,8 @@ fn find_copies(context: &SetContext<'_>, findings: &mut Vec<Finding>) {
         .flat_map(|ordinal| &ordinal.claims)
         .filter(is_kept)
     {
-        let Some(copy) = context
-            .index
-            .claim(context.namespace(), &copy_claim_name(pvc.name.as_str()))
+        let Some(copy) =
+            copy_name(pvc).and_then(|it| context.index.claim(context.namespace(), &it))
         else {
             continue;
         };
@@ -650,6 +649,12 @@ fn find_copies(context: &SetContext<'_>, findings: &mut Vec<Finding>) {
     }
 }
 
+/// The name of the temporary PVC that a migration creates for this one.
+fn copy_name(pvc: &ClaimContext<'_>) -> Option<String> {
+    let meta = &pvc.claim?.meta;
+    Some(copy_claim_name(&meta.name, &meta.uid))
+}
+
 /// New PVs of abandoned migrations that no PVC uses. The command keeps them until `cleanup`.
 fn find_stale_volumes(context: &SetContext<'_>, findings: &mut Vec<Finding>) {
     for ordinal in &context.ordinals {
@@ -660,12 +665,13 @@ fn find_stale_volumes(context: &SetContext<'_>, findings: &mut Vec<Finding>) {
             .iter()
             .filter(|pvc| pvc.claim.is_some_and(is_bound))
         {
-            let names = [pvc.name.to_string(), copy_claim_name(pvc.name.as_str())];
+            let names = [Some(pvc.name.to_string()), copy_name(pvc)];
             let is_stale = |volume: &&Volume| {
                 volume.phase != "Bound" && volume.meta.labels.contains_key(HELPER_LABEL)
             };
             let volumes = names
                 .iter()
+                .flatten()
                 .flat_map(|name| context.index.volumes_of(context.namespace(), name));
             for volume in volumes.copied().filter(is_stale) {
                 let run = volume.meta.labels[HELPER_LABEL].clone();

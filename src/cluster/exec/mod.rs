@@ -621,6 +621,8 @@ fn to_exec_error(error: &kube::Error, server: &str) -> ExecError {
     use kube::client::UpgradeConnectionError;
     let classify = |code: StatusCode, why: String| match code {
         StatusCode::FORBIDDEN => ExecError::Forbidden,
+        // The containers of a pod never change.
+        StatusCode::BAD_REQUEST if why.contains("is not valid for pod") => ExecError::Refused(why),
         code if code.is_client_error() => ExecError::NotStarted(why),
         _ => ExecError::Lost(why),
     };

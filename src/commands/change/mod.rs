@@ -22,7 +22,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use self::recovery::{should_close, should_conclude, should_roll_back};
+use self::recovery::{should_close, should_conclude};
 pub(super) use self::rolling::Rolling;
 pub(super) use self::sequence::{Next, Runs, unless_interrupted};
 pub(super) use self::trust::warn_foreign;
@@ -163,7 +163,7 @@ pub struct Change<'a> {
     /// `--snapshot`: takes snapshots of the volumes before the first change.
     pub snapshot: bool,
     /// The unfinished run that a failover abandons before it starts.
-    pub supersedes: Option<&'a Run>,
+    pub supersedes: Option<planner::InEffect<'a>>,
     /// The origin of the run whose sequence is continued. The further runs inherit it.
     pub origin: Origin,
 }
@@ -487,7 +487,7 @@ impl Change<'_> {
             Err(stop) if !run.plan.is_recreation() && is_deleted().await => {
                 return Err(report::orphaned_run_failure(&stop, &run));
             }
-            Err(stop) if approved.covers_undo() && should_roll_back(&run, &stop) => {
+            Err(stop) if approved.covers_undo() && self.should_roll_back(&run, &stop).await => {
                 return Box::pin(self.roll_back(&stop, &run, journals, current))
                     .await
                     .map_err(continues);
@@ -497,8 +497,13 @@ impl Change<'_> {
                 .await
                 .map_err(continues),
             Err(stop) if should_conclude(&run, &stop) => self.conclude(&stop, &run, journals).await,
-            Err(stop @ StopReason::Failed { .. }) => Err(self.stop_failure(&stop, &run, journals)),
-            Err(stop) => return Err(self.stop_failure(&stop, &run, journals)),
+            Err(stop @ StopReason::Failed { .. }) if self.awaits_lost_replica(&run).await => {
+                return Box::pin(self.end_without_replica(&stop, &run, journals)).await;
+            }
+            Err(stop @ StopReason::Failed { .. }) => {
+                Err(self.stop_failure(&stop, &run, journals).await)
+            }
+            Err(stop) => return Err(self.stop_failure(&stop, &run, journals).await),
         };
         match ended {
             Ok(()) => Ok(()),
@@ -548,7 +553,7 @@ impl Change<'_> {
         journals: &Journals<'_>,
         except: Option<&RunId>,
     ) -> Result<StoredRuns, Failure> {
-        let except = except.or(self.supersedes.map(|run| &run.plan.id));
+        let except = except.or(self.supersedes.map(|other| &other.run.plan.id));
         let found = journals
             .runs()
             .await
@@ -601,9 +606,14 @@ impl Change<'_> {
             "run {} of statefulset/{}{local} is unfinished{foreign}",
             open.id, workload.name
         );
+        let run = open.run.as_ref().ok();
+        let snapshot = match run {
+            Some(run) => self.read_objects(&run.plan).await,
+            None => None,
+        };
         let failure = with_recovery_hints(
             Failure::new(FailureKind::Locked, message),
-            open.run.as_ref().ok(),
+            run.map(|run| planner::InEffect::of(run, snapshot.as_ref())),
             workload,
             open.location,
         );

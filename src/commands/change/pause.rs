@@ -8,6 +8,8 @@ use tokio::time::{Instant, timeout};
 use super::Change;
 use super::report::{PROBE_PERIOD, ROUTING_DELAY};
 use crate::analyze::{Analysis, Criteria};
+use crate::cluster::Scope;
+use crate::collect::{self, Keep, ReadRequest};
 use crate::commands::journal_args::{resume_hint, undo_hint};
 use crate::execute::{ExecutionTarget, LiveCluster};
 use crate::failure::{Failure, FailureKind};
@@ -15,6 +17,7 @@ use crate::journal::{JournalLocation, Journals, StoredRun, write_pause};
 use crate::model::{Command, PodName, Request, Snapshot, WayOut, Writes};
 use crate::phrase::{self, kubectl, text};
 use crate::plan::{Plan, RequiredReads, Run};
+use crate::planner::InEffect;
 
 /// How long a read may delay an error. After that, the journal alone decides its first line.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
@@ -175,6 +178,24 @@ impl Change<'_> {
         }
     }
 
+    /// Reads the snapshot for [`InEffect`].
+    pub(super) async fn require_objects(&self, plan: &Plan) -> Result<Snapshot, Failure> {
+        let set = &plan.workload;
+        let request = ReadRequest {
+            names: vec![set.name.clone()],
+            ..ReadRequest::objects_of(Scope::One(set.namespace.clone()))
+        };
+        let now = (self.context.now)();
+        let read = collect::read_cluster(self.cluster, &request, Keep::Nothing, now, &|_| ());
+        Ok(Box::pin(read).await?.snapshot)
+    }
+
+    /// The same for a message, which must not wait for it; `None` if that fails or takes too long.
+    pub(super) async fn read_objects(&self, plan: &Plan) -> Option<Snapshot> {
+        let read = Box::pin(self.require_objects(plan));
+        timeout(READ_TIMEOUT, read).await.ok()?.ok()
+    }
+
     /// Reads the snapshot for [`measure_writes`]; `None` if that fails or takes too long.
     async fn read_for_writes(&self, plan: &Plan) -> Option<Snapshot> {
         let target = LiveCluster::new(self.cluster, plan, self.context.now);
@@ -198,7 +219,7 @@ impl Change<'_> {
         let Ok(run) = &stored.run else {
             return failure;
         };
-        if run.paused_writes().is_none() {
+        if run.paused_writes().is_none() && !run.holds_primary() {
             return failure;
         }
 
@@ -223,7 +244,7 @@ pub(super) fn with_outage(
     location: JournalLocation,
     snapshot: Option<&Snapshot>,
 ) -> Failure {
-    let Some(pause) = write_pause(run, location, snapshot) else {
+    let Some(pause) = write_pause(InEffect::of(run, snapshot), location) else {
         return failure;
     };
     let measured = match snapshot {

@@ -102,11 +102,15 @@ impl Change<'_> {
             .context
             .ui
             .progress("checking the plan with the API server");
-        if self.args.dry_run == Some(DryRun::Client) && !resizes {
-            Box::pin(preflight.permissions()).await
+        let mut outcome = if self.args.dry_run == Some(DryRun::Client) && !resizes {
+            Box::pin(preflight.permissions()).await?
         } else {
-            Box::pin(preflight.run()).await
+            Box::pin(preflight.run()).await?
+        };
+        if outcome.missing.is_empty() {
+            Box::pin(preflight.check_owners(&mut outcome)).await?;
         }
+        Ok(outcome)
     }
 
     /// Plans with the `given` overrides. A refusal has the obstacles of the preflight too.

@@ -14,11 +14,11 @@ use crate::journal::{Journals, RunJournal};
 use crate::model::{Objection, Overrides, PodName, Rule, Snapshot, WayOut};
 use crate::phrase::{Text, kubectl, text};
 use crate::plan::{
-    AdoptionStage, Confirmation, Consent, DowntimeStage, Drain, Effect, Goal, JournalEvent,
-    OUTDATED_DATA_LOSS, OnFailure, OnInterruption, Plan, Progress, ReboundClaim, RequiredReads,
-    Resized, Run, RunStatus, Stage, VolumeChoice, WorkloadRef,
+    Confirmation, Consent, DowntimeStage, Drain, Effect, Goal, JournalEvent, OUTDATED_DATA_LOSS,
+    OnFailure, OnInterruption, Plan, Progress, RequiredReads, Resized, Run, Stage, VolumeChoice,
+    WorkloadRef,
 };
-use crate::planner;
+use crate::planner::{self, InEffect};
 use crate::view::{Screen, foreign, plan};
 
 /// Names a member that accepts writes, or may, instead of the given primary.
@@ -43,9 +43,10 @@ impl Change<'_> {
             overrides,
             self.check_scope(&run.plan, &footprint.steps, run).await?,
         );
-        plan.accepted.extend(scope.map_err(|failure| {
-            with_last_resort(failure, run, &journals.workload, journals.location)
-        })?);
+        match scope {
+            Ok(accepted) => plan.accepted.extend(accepted),
+            Err(failure) => return Err(self.with_last_resort(failure, run, journals).await),
+        }
         self.add_confirmations(&mut plan, &footprint.steps, overrides)?;
 
         // An undo that is out of scope is never sent, and so need not keep writes down by refusing
@@ -196,16 +197,10 @@ impl Change<'_> {
                     journals,
                 )
                 .await?;
-            let workload = &journals.workload;
-            let location = journals.location;
             match accept(overrides, objections) {
-                // The last resort would be this undo, whose objection names the flag that it needs.
-                Err(failure) if run.is_unfinished() && run.is_half_exchanged() => {
-                    Err(failure.hint(resume_hint(workload, location)))
-                }
                 Err(failure) if run.is_unfinished() => {
-                    let failure = failure.hint(resume_hint(workload, location));
-                    Err(with_last_resort(failure, run, workload, location))
+                    let failure = failure.hint(resume_hint(&journals.workload, journals.location));
+                    Err(self.with_last_resort(failure, run, journals).await)
                 }
                 result => result,
             }
@@ -256,6 +251,17 @@ impl Change<'_> {
         .await
     }
 
+    async fn with_last_resort(
+        &self,
+        failure: Failure,
+        run: &Run,
+        journals: &Journals<'_>,
+    ) -> Failure {
+        let snapshot = self.read_objects(&run.plan).await;
+        let state = InEffect::of(run, snapshot.as_ref());
+        with_last_resort(failure, state, &journals.workload, journals.location)
+    }
+
     /// Refuses to restore a primary while another member may accept writes. This cannot be a
     /// precondition of a step, because the undo itself restarts members.
     async fn check_roles(
@@ -298,30 +304,14 @@ impl Change<'_> {
                 .await;
         }
         let undo = planner::undo(run, run_id(now), now);
-        let Some(candidate) = planner::promoting_pod(run) else {
+        if planner::promoting_pod(run).is_none() {
             return Ok(undo);
-        };
+        }
 
-        let reads = RequiredReads {
-            pods: true,
-            every_node: true,
-            ..RequiredReads::default()
-        };
-        let snapshot =
-            Box::pin(LiveCluster::new(self.cluster, &undo, self.context.now).observe(reads))
-                .await?;
-        let pod = snapshot
-            .pods
-            .iter()
-            .find(|pod| pod.meta.uid == candidate.uid && pod.meta.deleting.is_none());
-        let is_up = |name| {
-            snapshot
-                .nodes
-                .iter()
-                .any(|node| node.name() == name && node.is_ready())
-        };
-        let candidate_runs = pod.and_then(|pod| pod.node.clone()).is_some_and(is_up);
-        if !candidate_runs && let Some(way_back) = planner::way_back(run, run_id(now), now) {
+        let snapshot = self.require_objects(&run.plan).await?;
+        if InEffect::of(run, Some(&snapshot)).has_lost_candidate()
+            && let Some(way_back) = planner::way_back(run, run_id(now), now)
+        {
             return Ok(way_back);
         }
         Ok(undo)
@@ -338,8 +328,12 @@ impl Change<'_> {
         overrides: &Overrides,
         journals: &Journals<'_>,
     ) -> Result<Vec<Objection>, Failure> {
-        if let Some(irreversible) = planner::check_reversible(run, undo) {
-            return Ok(vec![irreversible]);
+        if run.irreversible_reason().is_some() {
+            let snapshot = self.require_objects(&run.plan).await?;
+            let way_back = InEffect::of(run, Some(&snapshot)).way_back();
+            if let Some(irreversible) = planner::check_reversible(run, undo, way_back) {
+                return Ok(vec![irreversible]);
+            }
         }
 
         let mut found = scope;
@@ -490,7 +484,19 @@ impl Change<'_> {
             super::warn_foreign(ui, run);
         }
         self.ensure_can_take(run, journals).await?;
-        self.require_bound_claims(run, journals).await?;
+        let snapshot = self.read_objects(&run.plan).await;
+        let state = InEffect::of(run, snapshot.as_ref());
+        let workload = &journals.workload;
+        if let Some(claim) = state.awaited_claim() {
+            let why = format!("pvc/{claim} is half replaced, and only this run can bind it");
+            let failure = Failure::refused(why);
+            return Err(with_recovery_hints(
+                failure,
+                Some(state),
+                workload,
+                journals.location,
+            ));
+        }
         if !self.applies_changes() {
             return Ok(());
         }
@@ -509,12 +515,11 @@ impl Change<'_> {
                 }
             }
         } else {
-            for effect in run.lasting_effects() {
-                ui.status(&format!("  still in effect: {effect}"));
+            for change in state.changes() {
+                ui.status(&format!("  still in effect: {change}"));
             }
         }
 
-        let workload = &journals.workload;
         let found = journals
             .runs()
             .await
@@ -536,80 +541,31 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Refuses to abandon a migration in the middle of its swap: no command could bind the volumes
-    /// afterwards.
-    async fn require_bound_claims(
-        &self,
-        run: &Run,
-        journals: &Journals<'_>,
-    ) -> Result<(), Failure> {
-        let is_replacing = run
-            .plan
-            .rebindings()
-            .any(|(step, _)| run.progress(step) == Progress::Began)
-            || run.plan.adoption_stages().any(|(step, stage)| {
-                matches!(stage, AdoptionStage::Swap { .. })
-                    && run.progress(step) == Progress::Began
-                    && !run.is_closed()
-            });
-        // A candidate that cannot get its volumes must not block all later changes of a working
-        // primary.
-        let has_failed = matches!(run.status(), RunStatus::Stopped { .. });
-        let is_only_candidate_left = has_failed && run.has_ended_downtime();
-        if (is_replacing || run.is_half_exchanged()) && !is_only_candidate_left {
-            let failure = Failure::refused(
-                "the volumes are half exchanged, and no other command could bind them",
-            );
-            return Err(with_recovery_hints(
-                failure,
-                Some(run),
-                &journals.workload,
-                journals.location,
-            ));
+    /// Whether a run that has stopped is undone at once.
+    pub(super) async fn should_roll_back(&self, run: &Run, stop: &StopReason) -> bool {
+        // Only a person decides to overwrite files, whatever the rules in a journal are.
+        if run.restorable().is_some() {
+            return false;
+        }
+        let must_not_wait = run.on_interruption() != OnInterruption::Resume;
+        let failed = match stop {
+            StopReason::Failed { step, .. } => *step,
+            StopReason::Interrupted { .. } => {
+                return must_not_wait || run.way_out() == Some(WayOut::Undo);
+            }
+            StopReason::Journal { .. } => return false,
+        };
+        if run.irreversible_reason().is_none() {
+            let phase = run.plan.phase_of(failed);
+            return must_not_wait || phase.is_some_and(|it| it.on_failure == OnFailure::RollBack);
+        }
+        if must_not_wait || run.plan.exchanged_primary().is_none() {
+            return must_not_wait;
         }
 
-        let swap = run
-            .plan
-            .stage(Stage::Swap)
-            .or(run.plan.stage(Stage::SwapBack));
-        let Some((step, relocation)) = swap else {
-            return Ok(());
-        };
-        if run.progress(step) != Progress::Began {
-            return Ok(());
-        }
-
-        let reads = RequiredReads {
-            claims: true,
-            ..RequiredReads::default()
-        };
-        let snapshot =
-            Box::pin(LiveCluster::new(self.cluster, &run.plan, self.context.now).observe(reads))
-                .await?;
-        let is_bound = |name: &str| {
-            snapshot.claims.iter().any(|claim| {
-                claim.meta.name == name && claim.phase == "Bound" && claim.meta.deleting.is_none()
-            })
-        };
-        let mut names = relocation
-            .claims
-            .iter()
-            .map(|relocated| &relocated.claim.name);
-        let Some(name) = names.find(|name| !is_bound(name)) else {
-            return Ok(());
-        };
-        let why = format!(
-            "pvc/{name} is half replaced, and no other command could give {} its volume",
-            relocation.member
-        );
-        let workload = &journals.workload;
-        let location = journals.location;
-        let failure = Failure::refused(why).hint(resume_hint(workload, location));
-        Err(if run.is_closed() {
-            failure
-        } else {
-            failure.hint(undo_hint(workload, location))
-        })
+        let read = async || self.require_objects(&run.plan).await;
+        let snapshot = self.read_in_pause(run, read).await.ok();
+        InEffect::of(run, snapshot.as_ref()).returns_after_failure()
     }
 
     /// Undoes a run that has just stopped. The confirmation of the plan and the check of its scope
@@ -621,10 +577,10 @@ impl Change<'_> {
         journals: &Journals<'_>,
         current: &RefCell<Run>,
     ) -> Result<(), Failure> {
-        let undo = self
-            .read_in_pause(run, async || self.plan_undo(run).await)
-            .await
-            .map_err(|_| self.stop_failure(stop, run, journals))?;
+        let plan = async || self.plan_undo(run).await;
+        let Ok(undo) = self.read_in_pause(run, plan).await else {
+            return Err(self.stop_failure(stop, run, journals).await);
+        };
         // The undo stores the sequence of the run, so that `resume` can still continue the
         // sequence.
         let undo = Plan {
@@ -639,18 +595,9 @@ impl Change<'_> {
         } else {
             planner::possible_other_primary
         };
-        // The way back of an exchange needs no consent while it loses nothing.
-        let is_lossless = self
-            .read_in_pause(run, async || self.is_way_back_lossless(run).await)
-            .await;
-        let volume = matches!(is_lossless, Ok(true)).then_some(VolumeChoice::Old);
-        let permitted = Plan {
-            volume,
-            ..undo.clone()
-        };
         let check = async || {
             self.undo_objections(
-                &permitted,
+                &undo,
                 run,
                 Vec::new(),
                 find_writer,
@@ -666,9 +613,9 @@ impl Change<'_> {
                 self.context
                     .ui
                     .warn(&format!("the run is not undone automatically: {why}"));
-                return Err(self.stop_failure(stop, run, journals));
+                return Err(self.stop_failure(stop, run, journals).await);
             }
-            Err(_) => return Err(self.stop_failure(stop, run, journals)),
+            Err(_) => return Err(self.stop_failure(stop, run, journals).await),
         }
 
         if undo.rebindings().next().is_some() {
@@ -684,42 +631,6 @@ impl Change<'_> {
             kind,
             text!("{}; all steps were undone", message),
         ))
-    }
-
-    /// Whether the primary of an exchange cannot have started on the volumes of the candidate.
-    async fn is_way_back_lossless(&self, run: &Run) -> Result<bool, Failure> {
-        let Some((rebind, rebinding)) = run.plan.rebindings().next() else {
-            return Ok(false);
-        };
-        if run.progress(rebind) == Progress::Waiting {
-            return Ok(true);
-        }
-        let reads = RequiredReads {
-            pods: true,
-            claims: true,
-            ..RequiredReads::default()
-        };
-        let target = LiveCluster::new(self.cluster, &run.plan, self.context.now);
-        let snapshot = Box::pin(target.observe(reads)).await?;
-        if snapshot
-            .pods
-            .iter()
-            .any(|pod| pod.name() == rebinding.member && pod.is_held_down())
-        {
-            return Ok(true);
-        }
-
-        // A PVC with its old volume has never had the new one.
-        let has_old_volume = |planned: &ReboundClaim| {
-            snapshot.claims.iter().any(|claim| {
-                claim.meta.name == planned.name
-                    && claim
-                        .volume
-                        .as_ref()
-                        .is_some_and(|volume| volume.0 == planned.from.name)
-            })
-        };
-        Ok(rebinding.claims.iter().any(has_old_volume))
     }
 
     async fn return_to_old_volumes(
@@ -738,11 +649,9 @@ impl Change<'_> {
         Box::pin(self.undo_automatically(way_back, run, journals, current)).await?;
         Err(Failure::new(
             kind,
-            text!(
-                "{}; the primary has its own volumes again, and the candidate is fenced",
-                message
-            ),
-        ))
+            text!("{}; the primary has its own volumes again", message),
+        )
+        .hint(status_hint(&run.plan)))
     }
 }
 
@@ -785,28 +694,6 @@ pub(super) async fn close(
         .close()
         .await;
     Ok(())
-}
-
-/// Whether a run that has stopped is undone at once.
-pub(super) fn should_roll_back(run: &Run, stop: &StopReason) -> bool {
-    // Only a person decides to overwrite files, whatever the rules in a journal are.
-    if run.restorable().is_some() {
-        return false;
-    }
-    let must_not_wait = run.on_interruption() != OnInterruption::Resume;
-    match stop {
-        StopReason::Failed { step, .. } => {
-            let rolls_back = run
-                .plan
-                .phase_of(*step)
-                .is_some_and(|phase| phase.on_failure == OnFailure::RollBack);
-            must_not_wait
-                || run.is_stuck_between_volumes()
-                || (rolls_back && run.irreversible_reason().is_none())
-        }
-        StopReason::Interrupted { .. } => must_not_wait || run.way_out() == Some(WayOut::Undo),
-        StopReason::Journal { .. } => false,
-    }
 }
 
 /// Whether a restart that has failed is ended. It stays open while `resume` has saved settings to
@@ -913,6 +800,36 @@ impl Change<'_> {
             None => failure,
         };
         Err(failure.hint(text!("{} shows its state", status)))
+    }
+
+    pub(super) async fn awaits_lost_replica(&self, run: &Run) -> bool {
+        if run.former_primary().is_none() {
+            return false;
+        }
+        let snapshot = self.read_objects(&run.plan).await;
+        InEffect::of(run, snapshot.as_ref()).awaits_lost_replica()
+    }
+
+    /// Abandons a run that could only wait for the node of a replica. It would block the repair of
+    /// that replica, and a failover.
+    pub(super) async fn end_without_replica(
+        &self,
+        stop: &StopReason,
+        run: &Run,
+        journals: &Journals<'_>,
+    ) -> Result<(), Failure> {
+        close(run, JournalEvent::Abandoned, journals).await?;
+        for step in run.plan.steps().skip(run.steps_done()) {
+            self.context
+                .ui
+                .status(&format!("  not done: {}", step.effect));
+        }
+        let (kind, message) = super::report::describe_stop(stop, run);
+        let message = text!(
+            "the primary is back, and the run is ended, but it {}",
+            message
+        );
+        Err(Failure::new(kind, message).hint(status_hint(&run.plan)))
     }
 
     /// Ends the run of a member that did not come back. It has nothing to revert, and must not

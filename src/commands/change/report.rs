@@ -21,6 +21,7 @@ use crate::plan::{
     Effect, Event, Goal, JournalEvent, Plan, Progress as StepProgress, RouteStage, Run, Stage,
     WorkloadRef,
 };
+use crate::planner::InEffect;
 use crate::planner::Refusal;
 use crate::ui::{Progress, Written};
 use crate::view::{Screen, event, plan, refusal, restart};
@@ -279,7 +280,7 @@ impl Change<'_> {
         }
     }
 
-    pub(super) fn stop_failure(
+    pub(super) async fn stop_failure(
         &self,
         stop: &StopReason,
         run: &Run,
@@ -328,9 +329,10 @@ impl Change<'_> {
                 "if the StatefulSet is deleted, its pods have no controller until you run `resume`",
             );
         }
+        let snapshot = self.read_objects(&run.plan).await;
         with_recovery_hints(
             Failure::new(kind, message),
-            Some(run),
+            Some(InEffect::of(run, snapshot.as_ref())),
             &journals.workload,
             journals.location,
         )
@@ -481,7 +483,7 @@ pub(super) fn orphaned_run_failure(stop: &StopReason, run: &Run) -> Failure {
             Some(text!("all volumes are kept; {} lists the copies", list))
         } else if *stage == Stage::Cordon {
             free(kubectl("uncordon {}", &[source]))
-        } else if *stage == Stage::Reserve {
+        } else if *stage == Stage::Reserve && relocation.taints() {
             free(kubectl(
                 "taint nodes {} {}-",
                 &[&relocation.target.node.name, &id.relocation_taint()],

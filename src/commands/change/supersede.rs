@@ -1,8 +1,7 @@
-//! A failover abandons an unfinished run that has stopped nothing, even if its process is alive.
+//! A failover abandons an unfinished run that cannot bring the primary back, or need not.
 
 use std::time::Duration;
 
-use itertools::Itertools;
 use tokio::time::timeout;
 
 use super::Change;
@@ -11,8 +10,10 @@ use crate::commands::journal_args::journal_failure;
 use crate::execute::effects::helper;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{Journals, StoredRuns};
+use crate::model::Snapshot;
 use crate::phrase::{Text, text};
-use crate::plan::{Effect, JournalEvent, Plan, Run, quote_author};
+use crate::plan::{Effect, JournalEvent, Plan, quote_author};
+use crate::planner::InEffect;
 
 /// The process of the run may write its journal between the read and the lock.
 const MAX_ATTEMPTS: u32 = 3;
@@ -28,12 +29,13 @@ fn has_copy_pods(plan: &Plan) -> bool {
 }
 
 /// The note of the failover's plan.
-pub(super) fn note(run: &Run) -> Text {
-    let effects = run.lasting_effects();
-    let changes = if effects.is_empty() {
+pub(super) fn note(state: InEffect<'_>) -> Text {
+    let run = state.run;
+    let changes = state.changes();
+    let changes = if changes.is_empty() {
         "none".to_owned()
     } else {
-        effects.iter().join("; ")
+        changes.join("; ")
     };
     let pods = if has_copy_pods(&run.plan) {
         "; its helper pods are deleted"
@@ -41,8 +43,8 @@ pub(super) fn note(run: &Run) -> Text {
         ""
     };
     text!(
-        "abandons the unfinished run {} ({}), which has stopped nothing; its process stops, if it \
-         has one{pods}; changes that stay in effect: {changes}",
+        "abandons the unfinished run {} ({}); its process stops, if it has one{pods}; changes that \
+         stay in effect: {changes}",
         run.plan.id,
         run.plan.goal
     )
@@ -54,9 +56,11 @@ impl<'a> Change<'a> {
         &mut self,
         found: &'a StoredRuns,
         journals: &Journals<'_>,
+        snapshot: &'a Snapshot,
     ) -> Result<(), Failure> {
-        self.supersedes = journals.yielding_to_failover(found).await;
-        if let Some(run) = self.supersedes
+        let yielding = journals.yielding_to_failover(found, Some(snapshot)).await;
+        self.supersedes = yielding.map(|run| InEffect::of(run, Some(snapshot)));
+        if let Some(run) = yielding
             && let Some(stored) = found.unfinished()
             && journals.is_blocked_by_file_lock(stored)
             && let Some(latest) = run.entries.last()
@@ -74,12 +78,12 @@ impl<'a> Change<'a> {
         Ok(())
     }
 
-    /// Abandons the run that the plan has named, unless it has ended or stopped a member since.
+    /// Abandons the run that the plan has named, unless it has ended or no longer yields.
     pub(super) async fn abandon_superseded(
         &self,
         journals: &mut Journals<'_>,
     ) -> Result<(), Failure> {
-        let Some(announced) = self.supersedes else {
+        let Some(InEffect { run: announced, .. }) = self.supersedes else {
             return Ok(());
         };
         let id = &announced.plan.id;
@@ -93,7 +97,10 @@ impl<'a> Change<'a> {
             let Some(stored) = found.unfinished() else {
                 return Ok(());
             };
-            let yielding = journals.yielding_to_failover(&found).await;
+            let snapshot = self.read_objects(&announced.plan).await;
+            let yielding = journals
+                .yielding_to_failover(&found, snapshot.as_ref())
+                .await;
             let Some(run) = yielding.filter(|run| run.plan.id == *id) else {
                 return Err(self.unfinished_run_failure(stored, journals).await);
             };
@@ -113,6 +120,7 @@ impl<'a> Change<'a> {
         }
 
         self.context.ui.status(&format!("run {id} is abandoned"));
+        self.warn_of_lost_settings(announced);
         // A process on this machine keeps its file lock until it notices the loss of its Lease.
         journals.take_over = true;
         if has_copy_pods(&announced.plan) {

@@ -105,7 +105,9 @@ fn decommission_step(probed: &ProbedPod<'_>, request: &RemovalRequest<'_>) -> Op
     let undo = Undo::Impossible {
         why: "it can rejoin only as a new, empty node".into(),
     };
-    let step = Step::observed(effect, removed_check(name, id), undo, STREAM_TIMEOUT);
+    let has_left = WithId::new(id, NodeState::Decommissioned)
+        .of(name, format!("no other node lists {name} in its ring"));
+    let step = Step::observed(effect, has_left, undo, STREAM_TIMEOUT);
     Some(request.when_safe(Step {
         applied_when: AppliedWhen::Observed(started),
         ..step
@@ -264,6 +266,8 @@ fn check_cleanups(probed: &ProbedPod<'_>, probed_pods: &ProbedPods<'_>) -> Vec<O
 #[serde(tag = "code", rename_all = "kebab-case")]
 pub(super) enum NodeState {
     Leaving,
+    /// Like `Removed`, once it has been leaving.
+    Decommissioned,
     Removed,
 }
 
@@ -282,11 +286,19 @@ impl Condition for WithId<NodeState> {
             (NodeState::Leaving, None) => {
                 Verdict::unknown(format!("{pod} does not report its mode"))
             }
-            (NodeState::Removed, Some("DECOMMISSION_FAILED")) => Verdict::broken(format!(
-                "the decommission of {pod} failed: check its log, retry it manually, then run \
-                 `resume`"
+            (NodeState::Decommissioned, Some("NORMAL")) => Verdict::broken(format!(
+                "{pod} is NORMAL again, as after a restart: its decommission was reset, and \
+                 `resume` starts another one"
             )),
-            (NodeState::Removed, _) => is_removed(pod, &self.id, &probed_pods),
+            (NodeState::Decommissioned | NodeState::Removed, Some("DECOMMISSION_FAILED")) => {
+                Verdict::broken(format!(
+                    "the decommission of {pod} failed: check its log, retry it manually, then run \
+                     `resume`"
+                ))
+            }
+            (NodeState::Decommissioned | NodeState::Removed, _) => {
+                is_removed(pod, &self.id, &probed_pods)
+            }
         }
     }
 }

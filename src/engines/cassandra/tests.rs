@@ -689,7 +689,7 @@ fn a_decommission_has_begun_only_when_the_node_leaves_the_ring() {
 }
 
 #[test]
-fn a_cleanup_that_starts_during_the_decommission_stops_the_run() {
+fn a_restart_or_a_cleanup_during_the_decommission_stops_the_run() {
     let outputs: Vec<_> = ["ca-1", "ca-2", "ca-3"]
         .iter()
         .flat_map(|pod| answers("healthy", pod))
@@ -698,6 +698,14 @@ fn a_cleanup_that_starts_during_the_decommission_stops_the_run() {
     let [Check::Engine(removed)] = planned.before[0].ensures.as_slice() else {
         panic!("no check")
     };
+    let reset = judge(&ENGINE, &pods(), &outputs, removed);
+    assert!(
+        reset.is(ObjectionKind::Permanent) && format!("{reset:?}").contains("was reset"),
+        "{reset:?}"
+    );
+
+    let leaving = replace_in_recording("healthy", "ca-3", "Mode: NORMAL", "Mode: LEAVING");
+    let outputs = [leaving, outputs].concat();
     assert!(judge(&ENGINE, &pods(), &outputs, removed).is(ObjectionKind::Transient));
     let cleaning = [
         replace_in_recording("compacting", "ca-1", "Major compaction", "Cleanup         "),

@@ -8,6 +8,7 @@ use serde::de::DeserializeOwned;
 use crate::engine::script::probe_argv;
 use crate::engine::{ClusterProbe, answer};
 use crate::model::{ContainerName, Known, Pod, Probe, ProbeOutput};
+use crate::phrase::Quote;
 
 /// ID of the probe for the node itself.
 pub(super) const ID: &str = "elasticsearch";
@@ -62,6 +63,53 @@ pub(super) struct NodeResponse {
     pub(super) defaults: Known<Defaults>,
     /// Disk usage of the nodes.
     pub(super) disks: Known<Vec<Disk>>,
+    /// Why a shard stays on an excluded node; only while no shard moves.
+    pub(super) explanation: Known<Explanation>,
+}
+
+/// Response of `GET /_cluster/allocation/explain`.
+/// <https://www.elastic.co/docs/api/doc/elasticsearch/operation/operation-cluster-allocation-explain>
+#[derive(Clone, Debug, Deserialize)]
+pub(super) struct Explanation {
+    current_node: NamedNode,
+    #[serde(default)]
+    node_allocation_decisions: Vec<NodeDecision>,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+struct NamedNode {
+    name: String,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+struct NodeDecision {
+    deciders: Vec<Decider>,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+struct Decider {
+    #[serde(rename = "decider")]
+    name: String,
+    decision: String,
+    explanation: String,
+}
+
+impl Explanation {
+    /// Why no other node takes a shard of this one. A node that has a copy of it never does, so any
+    /// other reason says more.
+    pub(super) fn for_node(&self, name: &str) -> Option<String> {
+        if self.current_node.name != name {
+            return None;
+        }
+        let has_copy = |node: &&NodeDecision| {
+            let mut deciders = node.deciders.iter();
+            deciders.any(|one| one.name == "same_shard")
+        };
+        let node = self.node_allocation_decisions.iter().min_by_key(has_copy)?;
+        let refusal = node.deciders.iter().find(|one| one.decision == "NO")?;
+        let reason = format!("{}: {}", refusal.name, refusal.explanation);
+        Some(Quote::from(reason).to_string())
+    }
 }
 
 /// Response of `GET /`.
@@ -240,6 +288,7 @@ impl NodeResponse {
             settings: known(part("settings")),
             defaults: known(part("defaults")),
             disks: known(part("disks")),
+            explanation: known(part("explanation")),
         })
     }
 

@@ -5,15 +5,32 @@ print_section() {
   body=$(get "$base$2" | tr -d '\r\n')
   case "$body" in '{'* | '['*) printf '%s %s\n' "$1" "$body" ;; esac
 }
+# Prints why a shard of the last excluded node cannot move. $1 has the settings.
+explain_excluded() {
+  case $1 in *'.exclude._name":"'*) excluded=${1##*'.exclude._name":"'} ;; *) return 0 ;; esac
+  excluded=${excluded%%\"*}
+  excluded=${excluded##*,}
+  get "$base/_cat/shards?h=state,node,prirep,shard,index" | shorten '^STARTED' | while read -r state node kind shard index; do
+    [ "$state $node" = "STARTED $excluded" ] || continue
+    if [ "$kind" = p ]; then primary=true; else primary=false; fi
+    get "$base/_cluster/allocation/explain?filter_path=current_node.name,node_allocation_decisions.deciders" GET \
+      "{\"index\":\"$index\",\"shard\":$shard,\"primary\":$primary,\"current_node\":\"$node\"}" | lines_like '{*' |
+      while IFS= read -r explanation; do printf 'explanation %s\n' "$explanation"; done
+    break
+  done
+}
 if [ "${1-}" = cluster ]; then
   # The last three ask every node. One that hangs must not cost the other answers.
   read_seconds=$((read_seconds / 5 + 2))
   print_section health /_cluster/health
   [ -n "$body" ] || failed "the master has not responded within ${read_seconds}s"
+  health=$body
   print_section settings '/_cluster/settings?flat_settings=true'
+  settings=$body
   print_section defaults '/_cluster/settings?flat_settings=true&include_defaults=true&filter_path=defaults.cluster*disk*'
   print_section nodes '/_cat/nodes?format=json&full_id=true&h=id,name,node.role'
   print_section shards '/_cat/shards?format=json&h=index,shard,prirep,state,node'
+  case $health in *'"relocating_shards":0,'*) explain_excluded "$settings" || true ;; esac
   print_section disks '/_cat/allocation?format=json&bytes=b&h=node,disk.indices,disk.used,disk.total'
 else
   printf 'root %s\n' "$root"

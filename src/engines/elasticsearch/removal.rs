@@ -392,7 +392,9 @@ impl Condition for WithId<NodeState> {
             }
             NodeState::Empty => judge_reported(&view.shards, |shards| {
                 judge_reported(&view.health, |health| {
-                    has_no_shards(name, shards.count_on(name), health.relocating_shards)
+                    let explanation = view.explanation.value().and_then(|it| it.for_node(name));
+                    let moving = health.relocating_shards;
+                    has_no_shards(name, shards.count_on(name), moving, explanation)
                 })
             }),
             NodeState::Removed => judge_reported(&view.nodes, |rows| {
@@ -404,7 +406,7 @@ impl Condition for WithId<NodeState> {
     }
 }
 
-fn has_no_shards(name: &str, left: usize, moving: u64) -> Verdict {
+fn has_no_shards(name: &str, left: usize, moving: u64, explanation: Option<String>) -> Verdict {
     if left == 0 && moving == 0 {
         return Verdict::Passes;
     }
@@ -412,6 +414,10 @@ fn has_no_shards(name: &str, left: usize, moving: u64) -> Verdict {
         "{} still on {name}, {moving} relocating",
         count(left, "shard")
     );
+    // Without a measure, a new reason is also reported where there is no terminal.
+    if let Some(explanation) = explanation {
+        return Verdict::not_yet(format!("{why}, because no node accepts one: {explanation}"));
+    }
     Verdict::measured(
         why,
         u64::try_from(left).ok().map(|left| Measure {

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use super::node::{Coordination, Defaults, Disk, Health, ListedNode, NodeResponse, Settings};
+use super::node::{
+    Coordination, Defaults, Disk, Explanation, Health, ListedNode, NodeResponse, Settings,
+};
 use super::removal::stores_data;
 use super::shards::Shards;
 use super::{findings, objections};
@@ -57,6 +59,8 @@ pub(super) struct ClusterView {
     pub(super) defaults: Known<Defaults>,
     /// Disk usage of the nodes.
     pub(super) disks: Known<Vec<Disk>>,
+    /// Why a shard stays on an excluded node.
+    pub(super) explanation: Known<Explanation>,
 }
 
 impl ClusterView {
@@ -95,6 +99,7 @@ impl ClusterView {
             settings: first_known(&nodes, fallback_reason, |node| node.settings.clone()),
             defaults: first_known(&nodes, fallback_reason, |node| node.defaults.clone()),
             disks: first_known(&nodes, fallback_reason, |node| node.disks.clone()),
+            explanation: first_known(&nodes, fallback_reason, |node| node.explanation.clone()),
         }
     }
 

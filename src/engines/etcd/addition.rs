@@ -4,8 +4,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::client::{self, ADD_LEARNER, JOIN, PROMOTE_LEARNER, REMOVE_LEARNER, REMOVE_MEMBER};
-use super::recovery::data_directory;
+use super::client::{
+    self, ADD_LEARNER, JOIN, PROMOTE_LEARNER, REMOVE_LEARNER, REMOVE_MEMBER, VERSION,
+};
+use super::recovery::directories;
 use super::removal::{RemovalCheck, belongs_to, judge_members};
 use super::status::{ListedMember, hex, host};
 use super::topology::{member_list, read_pods};
@@ -176,13 +178,8 @@ impl<'a> Newcomer<'a> {
             .flat_map(<[_; 2]>::from)
             .collect();
         let ((scheme, address), tls) = (self.url_of(self.name), container.peer_options.join(" "));
-        let arguments = [
-            data_directory(container)?,
-            self.name,
-            scheme,
-            &address,
-            &tls,
-        ];
+        let [data, log] = directories(container)?;
+        let arguments = [data, log, self.name, scheme, &address, &tls];
         let arguments: Vec<&str> = arguments
             .into_iter()
             .chain(peers.iter().map(String::as_str))
@@ -295,7 +292,9 @@ pub(super) fn rebuild(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) 
             .into_iter()
             .chain([member.add()])
             .collect();
+        let description = "check that a helper pod can run on the new volume".to_owned();
         Ok(Rebuild {
+            rehearsal: Some(HelperTask::alone(description, VERSION.with(&[]))),
             before,
             after: vec![member.promote()],
             ..joining

@@ -130,33 +130,32 @@ operations! {
             change_script,
         )
     };
-    /// The data directory, and the member.
-    READ_POSITION = "etcd.read-position" (Optional(&Path), Word)
-        => |args| server(args[0], args[1], LOOPBACK, &[], &[]);
-    /// The data directory, and the member.
-    FORCE_NEW_CLUSTER = "etcd.force-new-cluster" (Optional(&Path), Word) => |args| {
-        server(
-            args[0],
-            args[1],
-            LOOPBACK,
-            &[],
-            &["ETCD_FORCE_NEW_CLUSTER=true".to_owned()],
-        )
-    };
-    /// The data directory; the name, and the scheme and address of the peer URL; its options for
-    /// TLS; the names and addresses of the others.
-    JOIN = "etcd.join"
-        (Optional(&Path), Word, OneOf(&["http", "https"]), Host, Optional(&Text)) [Word, Host]
+    /// Shows only that the server can be started.
+    VERSION = "etcd.version" () => |_| ["etcd", "--version"].map(str::to_owned).to_vec();
+    /// The data directory, that of the log, and the member.
+    READ_POSITION = "etcd.read-position" (Optional(&Path), Optional(&Path), Word)
+        => |args| server([args[0], args[1]], args[2], LOOPBACK, &[], &[]);
+    /// The data directory, that of the log, and the member.
+    FORCE_NEW_CLUSTER = "etcd.force-new-cluster" (Optional(&Path), Optional(&Path), Word)
         => |args| {
-            let others: Vec<_> = args[5..]
+            let force = ["ETCD_FORCE_NEW_CLUSTER=true".to_owned()];
+            server([args[0], args[1]], args[2], LOOPBACK, &[], &force)
+        };
+    /// The data directory, and that of the log; the name, and the scheme and address of the peer
+    /// URL; its options for TLS; the names and addresses of the others.
+    JOIN = "etcd.join"
+        (Optional(&Path), Optional(&Path), Word, OneOf(&["http", "https"]), Host, Optional(&Text))
+        [Word, Host]
+        => |args| {
+            let others: Vec<_> = args[6..]
                 .chunks(2)
-                .map(|other| format!("{}={}://{}", other[0], args[2], other[1]))
+                .map(|other| format!("{}={}://{}", other[0], args[3], other[1]))
                 .collect();
-            let tls: Vec<_> = args[4].split(' ').filter_map(peer_variable).collect();
+            let tls: Vec<_> = args[5].split(' ').filter_map(peer_variable).collect();
             server(
-                args[0],
-                args[1],
-                &format!("{}://{}", args[2], args[3]),
+                [args[0], args[1]],
+                args[2],
+                &format!("{}://{}", args[3], args[4]),
                 &others,
                 &tls,
             )
@@ -177,7 +176,7 @@ const LOOPBACK: &str = "http://127.0.0.1:2380";
 /// directory. It has variables only: etcd refuses an option that the template also sets as a
 /// variable.
 fn server(
-    directory: &str,
+    [data, log]: [&str; 2],
     name: &str,
     peer_url: &str,
     others: &[String],
@@ -199,9 +198,10 @@ fn server(
         ("INITIAL_CLUSTER_STATE", "existing"),
         ("LOG_LEVEL", "info"),
     ];
+    let directories = [("DATA_DIR", data), ("WAL_DIR", log)];
     let settings = settings
         .into_iter()
-        .chain((!directory.is_empty()).then_some(("DATA_DIR", directory)));
+        .chain(directories.into_iter().filter(|(_, path)| !path.is_empty()));
     let variables = settings.map(|(name, value)| format!("ETCD_{name}={value}"));
     variables
         .chain(more.iter().cloned())

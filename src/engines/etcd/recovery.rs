@@ -35,9 +35,10 @@ impl Recovery for Etcd {
     }
 
     fn reader(&self, member: &PodName, place: &DataPlace<'_>) -> Result<HelperTask, Objection> {
+        let [data, log] = directories(place.container)?;
         Ok(HelperTask::reading(
             member,
-            READ_POSITION.with(&[data_directory(place.container)?, member.as_str()]),
+            READ_POSITION.with(&[data, log, member.as_str()]),
         ))
     }
 
@@ -65,7 +66,8 @@ impl Recovery for Etcd {
         let (owner, name) = (newest.owner.as_str(), newest.server.pod.name.as_str());
         let description =
             format!("remove all other members from the data of {owner} (force-new-cluster)");
-        let force = FORCE_NEW_CLUSTER.with(&[data_directory(place.container)?, name]);
+        let [data, log] = directories(place.container)?;
+        let force = FORCE_NEW_CLUSTER.with(&[data, log, name]);
         let update = UPDATE_PEER_URL.with(&[client::of_container(place.container), owner, name]);
         let update = newest.server.poll(
             format!("give the member the peer URL of {name} (member update)"),
@@ -85,23 +87,28 @@ impl Recovery for Etcd {
     }
 }
 
-/// The argument for the data directory; empty if the helper pod inherits it as a variable.
-pub(super) fn data_directory(container: &ContainerSpec) -> Result<&str, Objection> {
-    if container
-        .env_names
-        .iter()
-        .any(|name| name == "ETCD_DATA_DIR")
-    {
-        return Ok("");
-    }
-    container
-        .data_directory
-        .as_deref()
-        .filter(|path| !path.contains('$'))
-        .ok_or_else(|| {
-            Rule::Settings
-                .unknown("the data directory of etcd is unknown")
-                .requirement("a helper pod must find it")
-                .fix("set it with --data-dir or ETCD_DATA_DIR in the pod template")
-        })
+/// The arguments for the data directory and for that of the log. Each is empty if the helper pod
+/// inherits it as a variable, or if it is the default.
+pub(super) fn directories(container: &ContainerSpec) -> Result<[&str; 2], Objection> {
+    let unknown = |what: &str, option: &str, variable: &str| {
+        Rule::Settings
+            .unknown(format!("the {what} directory of etcd is unknown"))
+            .requirement("a helper pod must find it")
+            .fix(format!(
+                "set it with {option} or {variable} in the pod template"
+            ))
+    };
+    let is_inherited = |variable: &str| container.env_names.iter().any(|name| name == variable);
+    let data = match container.data_directory.as_deref() {
+        _ if is_inherited("ETCD_DATA_DIR") => "",
+        Some(path) if !path.contains('$') => path,
+        Some(_) | None => return Err(unknown("data", "--data-dir", "ETCD_DATA_DIR")),
+    };
+    let log = match container.wal_directory.as_deref() {
+        Some(path) if path.contains('$') => {
+            return Err(unknown("WAL", "--wal-dir", "ETCD_WAL_DIR"));
+        }
+        path => path.unwrap_or_default(),
+    };
+    Ok([data, log])
 }

@@ -193,7 +193,7 @@ fn clone(
             Some(steps::delete_saved_credentials(primary)),
         ),
     };
-    let attach = steps::attach_new_pod(name, &primary.container, credentials, primary, server);
+    let attach = steps::attach_new_pod(name, request.container, credentials, primary, server);
     let note = replicas().next().is_none().then(|| {
         format!(
             "unless a failover has saved the credentials of a replica, {name} replicates as the \
@@ -212,7 +212,9 @@ fn clone(
         rebuild.before.push(install);
         rebuild.after.push(uninstall);
     }
-    rebuild.after.extend(configure_copy(answers, primary, name));
+    rebuild
+        .after
+        .extend(configure_copy(answers, primary, name, request.container));
     rebuild.copies_settings = true;
     Ok(rebuild)
 }

@@ -76,7 +76,7 @@ pub(super) fn addition(answers: &ProbeAnswers<'_>, request: &AdditionRequest<'_>
     };
     let standby = MemberServer {
         pod,
-        container: primary.container.clone(),
+        container: request.container.clone(),
         host: None,
     };
     let ordinals = request
@@ -284,9 +284,15 @@ fn primary_with_address<'a>(
         .members
         .iter()
         .filter(|one| one.receiving == Some(Known::Value(true)));
-    let host = primary
-        .host
-        .clone()
+    // A certificate or a password file may accept only the name that they use.
+    let required = probed_pods
+        .servers()
+        .filter_map(|standby| standby.wal_receiver.as_ref())
+        .filter(|receiver| receiver.depends_on_host_name == Some(true))
+        .filter_map(|receiver| receiver.sender_host.clone())
+        .find(|host| host.split('.').next() == Some(name.as_str()));
+    let host = required
+        .or_else(|| primary.host.clone())
         .or_else(|| streaming.find_map(|one| one.source.clone()))?;
     let port = server.settings.port.clone()?;
     Some((primary, Address { host, port }))

@@ -15,6 +15,9 @@ use crate::engine::{Maintenance, MemberServer, ProbeAnswers, StopRequest};
 use crate::model::{Known, Pod, Workload};
 use crate::plan::{AppliedWhen, Effect, Returns, Step, Timeout, Undo};
 
+/// A server that does not persist never updates such a file, but loads it whenever it starts.
+const STAYS: &str = "it stays on the volume, so a later start can bring deleted keys back";
+
 /// Timeout for writing all data to a file.
 const SAVE_TIMEOUT: Timeout = Timeout::seconds(600);
 
@@ -340,7 +343,7 @@ pub(super) fn prepare_files(member: &MemberServer, server: &Server, needs_aof: b
     if needs_aof && !server.has_aof && server.has_config {
         return Step::idempotent(
             set(
-                format!("make {name} write an append-only file, which stays"),
+                format!("make {name} write an append-only file; {STAYS}"),
                 true,
             ),
             disable_aof(member),
@@ -361,10 +364,7 @@ pub(super) fn prepare_files(member: &MemberServer, server: &Server, needs_aof: b
 
 pub(super) fn save_snapshot(member: &MemberServer) -> Step {
     let effect = member.poll(
-        format!(
-            "save a snapshot of {} (BGSAVE); it stays on the volume",
-            member.pod.name
-        ),
+        format!("save a snapshot of {} (BGSAVE); {STAYS}", member.pod.name),
         operations::SAVE_SNAPSHOT.with(&[]),
     );
     Step::idempotent(

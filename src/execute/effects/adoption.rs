@@ -19,15 +19,12 @@ use super::{StageProgress, volume_snapshots};
 use crate::cluster::{Cluster, ClusterError, Pv, Pvc, Stored};
 use crate::model::{
     DATA_SINCE_ANNOTATION, FENCE_LABEL, Namespace, RETAINED_DATA_LABEL, RETAINED_LABEL,
-    RetainedData, SUCCESSOR_LABEL, Uid, VolumeSource, is_terminal_phase, keeper_name, kept_claim,
-    retained_for,
+    RetainedData, SUCCESSOR_LABEL, TAKEN_FROM_ANNOTATION, Uid, VolumeSource, is_terminal_phase,
+    keeper_name, kept_claim, retained_for,
 };
 use crate::phrase::{quantity, text};
 use crate::plan::{Adoption, AdoptionStage, ObjectRef, Plan, RESTORED_PREFIX, restored_claim};
 use crate::planner::adopt::FoundSource;
-
-/// The annotation of a taken PV with the run, and with its `claimRef`, phase and policy before.
-const TAKEN_FROM: &str = "kubectl-stateful.io/taken-from";
 
 /// Reads the source that the user has named. A PVC or a snapshot is in `namespace`.
 pub(crate) async fn find_source(
@@ -118,7 +115,7 @@ pub(in crate::execute) fn taking(plan: &Plan, volume: &Pv, claim: &str) -> Value
             "phase": volume.phase(),
             "policy": volume.reclaim_policy(),
         });
-        patch["metadata"]["annotations"][TAKEN_FROM] = json!(record.to_string());
+        patch["metadata"]["annotations"][TAKEN_FROM_ANNOTATION] = json!(record.to_string());
     }
     patch
 }
@@ -345,7 +342,7 @@ impl Adopter<'_> {
         let reference = &record["claimRef"];
         let mut patch = not_retained();
         patch["metadata"]["labels"][FENCE_LABEL] = Value::Null;
-        patch["metadata"]["annotations"][TAKEN_FROM] = Value::Null;
+        patch["metadata"]["annotations"][TAKEN_FROM_ANNOTATION] = Value::Null;
         patch["spec"] = json!({"claimRef": null});
         if reference.is_object() {
             for key in ["namespace", "name", "uid", "resourceVersion"] {
@@ -523,7 +520,7 @@ impl Adopter<'_> {
 
     /// The record of [`taking`], if it is that of this run.
     fn record(&self, volume: &Pv) -> Option<Value> {
-        let record: Value = serde_json::from_str(volume.annotation(TAKEN_FROM)?).ok()?;
+        let record: Value = serde_json::from_str(volume.annotation(TAKEN_FROM_ANNOTATION)?).ok()?;
         (record["run"] == self.bindings.plan.original_run().0).then_some(record)
     }
 }

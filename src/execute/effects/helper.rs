@@ -1,5 +1,5 @@
-//! Helper pods: they mount the volumes of a member that does not run. Each is made from the pod
-//! template of the StatefulSet, with another command.
+//! Helper pods: they mount the volumes of a member that does not run. Each is like the pod of
+//! that member, with another command.
 
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use serde_json::{Value, json};
@@ -7,13 +7,15 @@ use serde_json::{Value, json};
 use super::binding::Bindings;
 use super::fence::Fence;
 use super::pod_template::{
-    self, COMMON_FIELDS, SCHEDULING_FIELDS, configuration_volume, security_context,
+    self, Mesh, Origin, SCHEDULING_FIELDS, configuration_volume, security_context,
 };
 use super::{StageProgress, elements, labels, ownership, pick, remove, statefulset};
 use crate::cluster::{Cluster, ClusterError, Stored};
-use crate::model::{HELPER_LABEL, MESH_OPT_OUTS, PodName, copy_claim_name, keeper_name};
+use crate::model::{HELPER_LABEL, Labels, PodName, keeper_name};
 use crate::phrase::{Quote, kubectl, text};
-use crate::plan::{HelperPod, HelperVolumes, Plan, RunId, WholeVolume, WorkloadRef};
+use crate::plan::{
+    HelperPod, HelperVolumes, Plan, RelocatedClaim, RunId, Stage, WholeVolume, WorkloadRef,
+};
 
 /// Fields of the pod template that the helper pod needs to reach the primary as a member does.
 const POD_FIELDS: &[&str] = &[
@@ -21,7 +23,6 @@ const POD_FIELDS: &[&str] = &[
     "dnsPolicy",
     "enableServiceLinks",
     "hostAliases",
-    "serviceAccountName",
 ];
 
 /// Fields of the container that the helper pod needs.
@@ -77,7 +78,8 @@ pub(in crate::execute) async fn create(
         if is_own && let Some(state) = state(&pod) {
             return Ok(state);
         }
-        if is_own && helper.input.is_none() && !pod.is_terminating() {
+        let rejection = pod.rejection().filter(|_| is_own && !pod.is_terminating());
+        if is_own && helper.input.is_none() && !pod.is_terminating() && rejection.is_none() {
             return Ok(HelperState::Failed(
                 last_message(&pod).unwrap_or_default().to_owned(),
             ));
@@ -87,6 +89,9 @@ pub(in crate::execute) async fn create(
             .namespaced::<Pod>(&workload.namespace)
             .delete(pod.name(), pod.uid())
             .await?;
+        if let Some(why) = rejection {
+            return Err(ClusterError::Conflict(why));
+        }
         return Ok(HelperState::Starting(
             "the old helper pod is terminating".to_owned(),
         ));
@@ -136,7 +141,7 @@ pub(in crate::execute) async fn create(
         helper.node = None;
     }
 
-    let pod = build(cluster, workload, run, &helper, argv).await?;
+    let pod = build(cluster, plan, run, &helper, argv).await?;
     ownership.create_pod(pod).await?;
     Ok(HelperState::Starting(
         "the helper pod is starting".to_owned(),
@@ -146,15 +151,25 @@ pub(in crate::execute) async fn create(
 /// The manifest with which a helper pod is created.
 pub(in crate::execute) async fn build(
     cluster: &Cluster,
-    workload: &WorkloadRef,
+    plan: &Plan,
     run: &RunId,
     helper: &HelperPod,
     argv: &[String],
 ) -> Result<Value, ClusterError> {
+    let workload = &plan.workload;
     let set = statefulset::read(cluster, workload).await?;
-    let mut pod = manifest(set.json(), helper, argv).map_err(ClusterError::Malformed)?;
-    pod["metadata"]["labels"] = json!(labels::of_pods(cluster, workload, run).await?);
-    Ok(pod)
+    let admitted = pod_template::admitted_pod(cluster, workload, &helper.member).await?;
+    let origin = Origin {
+        set: set.json(),
+        admitted: admitted.as_ref().map(Stored::json),
+    };
+    let replaced = match plan.stage(Stage::Prepare) {
+        Some((_, relocation)) => relocation.claims.as_slice(),
+        None => &[],
+    };
+    let of_mesh = origin.mesh_switches(Mesh::LikeMember, "labels");
+    let labels = labels::of_pods(cluster, workload, run, of_mesh).await?;
+    manifest(origin, helper, replaced, argv, &labels).map_err(ClusterError::Malformed)
 }
 
 /// What a helper pod that has succeeded reports to the user, if anything.
@@ -169,7 +184,7 @@ pub(in crate::execute) async fn report(
     let Some(pod) = find(cluster, workload, name).await? else {
         return Ok(None);
     };
-    if pod.phase() != "Succeeded" || pod.is_terminating() {
+    if state(&pod) != Some(HelperState::Succeeded) || pod.is_terminating() {
         return Ok(None);
     }
     Ok(last_message(&pod).map(str::to_owned))
@@ -183,9 +198,7 @@ pub(in crate::execute) fn failure(output: &str) -> String {
 }
 
 fn last_message(pod: &Stored<Pod>) -> Option<&str> {
-    pod.json()
-        .pointer("/status/containerStatuses/0/state/terminated/message")?
-        .as_str()
+    pod.main_container_end()?.message.as_deref()
 }
 
 /// Deletes a helper pod of any run. Done when it is gone.
@@ -321,6 +334,9 @@ pub(super) async fn find(
 
 /// The state of a helper pod; `None` if it failed.
 fn state(pod: &Stored<Pod>) -> Option<HelperState> {
+    if let Some(end) = pod.main_container_end() {
+        return (end.exit_code == 0).then_some(HelperState::Succeeded);
+    }
     let reason = match pod.phase() {
         "Failed" => return None,
         "Running" => return Some(HelperState::Running),
@@ -383,7 +399,7 @@ pub(super) fn has_name_of<'v>(list: impl IntoIterator<Item = &'v Value>, named: 
 
 /// The volumes with the data of the member, each with the PVC through which the helper pod mounts
 /// it.
-fn data_volumes(set: &Value, helper: &HelperPod) -> Vec<Value> {
+fn data_volumes(set: &Value, helper: &HelperPod, replaced: &[RelocatedClaim]) -> Vec<Value> {
     if let HelperVolumes::Whole(volume) = &helper.volumes {
         // Beside a running member, the kubelet must not give the files another SELinux label.
         let source = json!({"claimName": volume.claim, "readOnly": helper.node.is_some()});
@@ -412,7 +428,11 @@ fn data_volumes(set: &Value, helper: &HelperPod) -> Vec<Value> {
     let mut volumes = Vec::new();
     for (name, mut claim) in claims {
         if helper.volumes == HelperVolumes::Replacements {
-            claim = copy_claim_name(&claim);
+            // The member keeps its other volumes, and may be using them.
+            let Some(relocated) = replaced.iter().find(|one| one.claim.name == claim) else {
+                continue;
+            };
+            claim = relocated.copy_claim_name();
         } else if let Some(bound) = fenced.iter().find(|bound| bound.claim.name == claim) {
             claim = keeper_name(&claim, &bound.volume.name);
         }
@@ -421,66 +441,59 @@ fn data_volumes(set: &Value, helper: &HelperPod) -> Vec<Value> {
     volumes
 }
 
-/// Makes the manifest from the StatefulSet as the server returns it: same image, user, environment
-/// and data, but the command `argv`. The values of the environment are only copied.
-fn manifest(set: &Value, helper: &HelperPod, argv: &[String]) -> Result<Value, String> {
-    let template = &set["spec"]["template"]["spec"];
+/// Makes the manifest: same image, user, environment and data as the member, but the command
+/// `argv`. The values of the environment are only copied.
+fn manifest(
+    origin: Origin<'_>,
+    helper: &HelperPod,
+    replaced: &[RelocatedClaim],
+    argv: &[String],
+    labels: &Labels,
+) -> Result<Value, String> {
+    let template = origin.template();
     let server = pod_template::container(template, helper.container.as_str())?;
+    let (of_pod, of_container) = origin.next_contexts(helper.container.as_str())?;
 
-    let mut volumes = data_volumes(set, helper);
+    let mut volumes = data_volumes(origin.set, helper, replaced);
     let others = elements(&template["volumes"]).filter(|volume| !has_name_of(&volumes, volume));
     volumes.extend(others.filter_map(configuration_volume).collect::<Vec<_>>());
 
     let (variables, command) = split_assignments(argv);
     let mut container = copy_container(server, &helper.member, &volumes, &variables);
     container["command"] = json!(command);
-    // The member or its placeholder has the requested capacity.
-    if matches!(
+    container["securityContext"] = of_container;
+    // The pod of the member still exists then, and has the requested capacity.
+    let is_beside_member = matches!(
         helper.volumes,
         HelperVolumes::Replacements | HelperVolumes::Whole(_)
-    ) {
+    );
+    if is_beside_member {
         container["resources"]["requests"] = json!({"cpu": "10m", "memory": "64Mi"});
     }
 
-    let mut fields = [COMMON_FIELDS, POD_FIELDS].concat();
+    let mut fields = POD_FIELDS.to_vec();
     if helper.node.is_none() {
         fields.extend(SCHEDULING_FIELDS);
     }
     let mut spec = Value::Object(pick(template, &fields));
-    spec["securityContext"] = security_context(template);
+    spec["securityContext"] = of_pod;
     spec["containers"] = json!([container]);
     spec["volumes"] = json!(volumes);
     if let Some(node) = &helper.node {
         spec["nodeName"] = json!(node);
         spec["tolerations"] = json!([{"operator": "Exists"}]);
     }
+    if is_beside_member {
+        remove(&mut spec, "/affinity", "podAntiAffinity");
+        remove(&mut spec, "", "topologySpreadConstraints");
+    }
     if let HelperVolumes::Whole(volume) = &helper.volumes {
         mount_whole_volume(&mut spec, volume);
     }
-    spec["restartPolicy"] = json!("Never");
-    spec["automountServiceAccountToken"] = json!(false);
 
-    let mut annotations = pod_template::autoscaler_annotations();
-    annotations[OPERATION_ANNOTATION] = json!(helper.operation.to_string());
-    for &(key, value) in MESH_OPT_OUTS {
-        if set["spec"]["template"]["metadata"]["annotations"][key] == value {
-            annotations[key] = json!(value);
-        }
-    }
-
-    Ok(json!({
-        "apiVersion": "v1",
-        "kind": "Pod",
-        "metadata": {
-            "name": helper.name,
-            "annotations": annotations,
-            "ownerReferences": [{
-                "apiVersion": "apps/v1", "kind": "StatefulSet",
-                "name": set.pointer("/metadata/name"), "uid": set.pointer("/metadata/uid"),
-            }],
-        },
-        "spec": spec,
-    }))
+    let mut pod = origin.pod(&helper.name, spec, labels, Mesh::LikeMember);
+    pod["metadata"]["annotations"][OPERATION_ANNOTATION] = json!(helper.operation.to_string());
+    Ok(pod)
 }
 
 /// Adapts the spec of a helper pod to a volume that may have the files of another user.
@@ -488,10 +501,6 @@ fn mount_whole_volume(spec: &mut Value, volume: &WholeVolume) {
     let append = |list: &mut Value, element: Value| {
         *list = elements(list).cloned().chain([element]).collect();
     };
-
-    // The volume may be on the node of the member, whose pod still exists.
-    remove(spec, "/affinity", "podAntiAffinity");
-    remove(spec, "", "topologySpreadConstraints");
 
     // For `fsGroup`, the kubelet would change the group and the mode of every file.
     if volume.is_read_only
@@ -564,6 +573,10 @@ mod tests {
     }
 
     fn build_manifest(set: &Value) -> Value {
+        build_for(set, None)
+    }
+
+    fn build_for(set: &Value, admitted: Option<&Value>) -> Value {
         let operation = Operation {
             name: String::new(),
             arguments: Vec::new(),
@@ -588,7 +601,8 @@ mod tests {
             port: None,
         };
         let argv = ["sh", "-c", "true"].map(str::to_owned);
-        manifest(set, &helper, &argv).expect("a pod")
+        let origin = Origin { set, admitted };
+        manifest(origin, &helper, &[], &argv, &Labels::new()).expect("a pod")
     }
 
     #[test]
@@ -601,6 +615,7 @@ mod tests {
             },
         });
         pod_template::assert_unprivileged(&build_manifest(&set));
+        pod_template::assert_unprivileged(&build_for(&set, Some(&template)));
     }
 
     #[test]
@@ -669,6 +684,66 @@ mod tests {
             (&pod["spec"]["nodeName"], &pod["spec"]["restartPolicy"]),
             (&json!("n1"), &json!("Never"))
         );
+    }
+
+    #[test]
+    fn a_helper_pod_has_what_admission_has_given_its_member() {
+        let of_template = json!({"name": "postgres", "securityContext": {"runAsGroup": 5}});
+        let mut set = json!({
+            "spec": {"template": {"spec": {"containers": [of_template]}}},
+            "status": {"updateRevision": "one"},
+        });
+        let context = json!({"runAsUser": 1_000_680_000, "runAsGroup": 0});
+        let member = json!({
+            "metadata": {
+                "labels": {"controller-revision-hash": "one", "sidecar.istio.io/inject": "true"},
+                "annotations": {"linkerd.io/inject": "enabled"},
+            },
+            "spec": {
+                "serviceAccountName": "db",
+                "imagePullSecrets": [{"name": "registry"}],
+                "securityContext": {"fsGroup": 1_000_680_000},
+                "containers": [{"name": "proxy"}, {"name": "postgres", "securityContext": context}],
+            },
+        });
+
+        let pod = build_for(&set, Some(&member));
+        for field in ["serviceAccountName", "imagePullSecrets", "securityContext"] {
+            assert_eq!(pod["spec"][field], member["spec"][field], "{field}");
+        }
+        assert_eq!(pod["spec"]["containers"][0]["securityContext"], context);
+        let origin = Origin {
+            set: &set,
+            admitted: Some(&member),
+        };
+        assert_eq!(origin.mesh_switches(Mesh::LikeMember, "labels").len(), 1);
+        assert_eq!(origin.mesh_switches(Mesh::Outside, "labels").len(), 0);
+        assert_eq!(
+            pod["metadata"]["annotations"]["linkerd.io/inject"],
+            "enabled"
+        );
+
+        set["status"]["updateRevision"] = json!("two");
+        assert_eq!(
+            build_for(&set, Some(&member))["spec"]["containers"][0]["securityContext"],
+            json!({"runAsUser": 1_000_680_000, "runAsGroup": 5})
+        );
+    }
+
+    #[test]
+    fn a_helper_pod_has_ended_with_its_own_container() {
+        let beside_proxy = |code: i32| {
+            let pod = json!({
+                "metadata": {"annotations": {crate::model::DEFAULT_CONTAINER: "postgres"}},
+                "status": {"phase": "Running", "containerStatuses": [
+                    {"name": "istio-proxy", "state": {"running": {}}},
+                    {"name": "postgres", "state": {"terminated": {"exitCode": code}}},
+                ]},
+            });
+            state(&Stored::decode(pod).unwrap())
+        };
+        assert_eq!(beside_proxy(0), Some(HelperState::Succeeded));
+        assert_eq!(beside_proxy(1), None);
     }
 
     #[test]

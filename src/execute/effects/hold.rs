@@ -93,7 +93,11 @@ impl Hold<'_> {
         Ok(StageProgress::Done)
     }
 
-    pub(super) async fn add(&self, pod: &Stored<Pod>, finalizer: &str) -> Result<(), ClusterError> {
+    pub(in crate::execute) async fn add(
+        &self,
+        pod: &Stored<Pod>,
+        finalizer: &str,
+    ) -> Result<(), ClusterError> {
         let patch = with_finalizer(pod, self.plan, finalizer);
         self.pods().patch(pod.name(), &patch).await.map(drop)
     }

@@ -46,17 +46,18 @@ pub(in crate::execute) async fn label_claim(
     Ok(())
 }
 
-/// The labels of the helper and copy pods of a run.
+/// The labels of the helper and copy pods of a run. `given` has those for a service mesh.
 pub(super) async fn of_pods(
     cluster: &Cluster,
     workload: &WorkloadRef,
     run: &RunId,
+    mut given: Labels,
 ) -> Result<Labels, ClusterError> {
     let set = find_statefulset(cluster, workload)
         .await?
         .unwrap_or_default();
     let selectors = Box::pin(pod_selectors(cluster, &workload.namespace, &set)).await?;
-    let given = Labels::from([(HELPER_LABEL.to_owned(), run.0.clone())]);
+    given.insert(HELPER_LABEL.to_owned(), run.0.clone());
     Ok(created_labels(&set, CreatedObject::Pod(&selectors), &given))
 }
 

@@ -23,6 +23,7 @@ pub(super) mod fence;
 pub(crate) mod helper;
 pub(super) mod hold;
 pub(super) mod labels;
+pub(super) mod manifests;
 pub(super) mod migrate;
 pub(crate) mod mover;
 pub(crate) mod network_policies;

@@ -19,7 +19,7 @@ pub(crate) async fn blocking_helper_pod(
     port: u16,
 ) -> Result<Vec<String>, ClusterError> {
     let policies = list(cluster, &workload.namespace).await?;
-    let helper = labels::of_pods(cluster, workload, run).await?;
+    let helper = labels::of_pods(cluster, workload, run, Labels::new()).await?;
     Ok(blocking_connection(&policies, &helper, member, port)
         .into_iter()
         .map(str::to_owned)
@@ -56,7 +56,7 @@ async fn isolating_copy_pods(
     run: &RunId,
 ) -> Result<String, ClusterError> {
     let policies = list(cluster, &workload.namespace).await?;
-    let pod = labels::of_pods(cluster, workload, run).await?;
+    let pod = labels::of_pods(cluster, workload, run, Labels::new()).await?;
     Ok(policies
         .iter()
         .filter(|policy| policy.pods.matches(&pod))

@@ -1,24 +1,25 @@
-//! The parts of a pod template that are copied into the pods that this program creates.
+//! What all pods that this program creates have from their member: see [`Origin`].
 //!
 //! These pods are created with the rights of the user, who may be exempt from admission rules that
 //! apply to the owner of the template. So only listed fields are copied, all of which the Pod
 //! Security Standard `baseline` allows. They are copied as JSON, so that they keep the subfields of
 //! newer Kubernetes versions.
 
-use k8s_openapi::api::core::v1::EnvVar;
+use k8s_openapi::api::core::v1::{EnvVar, Pod};
 use serde_json::{Value, json};
 
 use super::{elements, pick, statefulset};
-use crate::cluster::{Cluster, ClusterError};
+use crate::cluster::{Cluster, ClusterError, Stored};
+use crate::model::{
+    DEFAULT_CONTAINER, HELPER_LABEL, Labels, MESH_SWITCHES, PodName, REVISION_LABEL,
+};
 use crate::plan::WorkloadRef;
 
-/// The fields that every created pod needs to start like a member.
-pub(super) const COMMON_FIELDS: &[&str] = &[
-    "hostUsers",
-    "imagePullSecrets",
-    "priorityClassName",
-    "runtimeClassName",
-];
+/// The fields of the template that every created pod needs to start like a member.
+const COMMON_FIELDS: &[&str] = &["hostUsers", "priorityClassName", "runtimeClassName"];
+
+/// The same, but admission may add to them: a service account brings its pull secrets.
+const ADMITTED_FIELDS: &[&str] = &["imagePullSecrets", "serviceAccountName"];
 
 /// The fields that the scheduler evaluates.
 pub(super) const SCHEDULING_FIELDS: &[&str] = &[
@@ -64,12 +65,126 @@ const CAPABILITIES: &[&str] = &[
 /// The CSI driver that provides secrets as files.
 const SECRETS_DRIVER: &str = "secrets-store.csi.k8s.io";
 
-/// The annotations that keep node autoscalers from evicting a created pod.
-pub(super) fn autoscaler_annotations() -> Value {
-    json!({
-        "cluster-autoscaler.kubernetes.io/safe-to-evict": "false",
-        "karpenter.sh/do-not-disrupt": "true",
-    })
+/// Whether a created pod is in the service mesh of its member.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Mesh {
+    /// It connects to members, which may accept nothing else.
+    LikeMember,
+    /// It connects only to another created pod, and has its own encryption.
+    Outside,
+}
+
+/// The member that a pod is created for.
+#[derive(Clone, Copy)]
+pub(super) struct Origin<'a> {
+    /// Its StatefulSet as the server returns it.
+    pub(super) set: &'a Value,
+    /// Its pod, or else that of another member. Unlike the template it has passed admission, which
+    /// may assign the user, and adds pull secrets, sidecars and default resources.
+    pub(super) admitted: Option<&'a Value>,
+}
+
+impl<'a> Origin<'a> {
+    /// The spec of the template.
+    pub(super) fn template(self) -> &'a Value {
+        &self.set["spec"]["template"]["spec"]
+    }
+
+    /// The spec with which the member runs now.
+    pub(super) fn spec(self) -> &'a Value {
+        self.admitted.map_or(self.template(), |pod| &pod["spec"])
+    }
+
+    /// The security contexts with which the next pod of the member runs: of the pod, and of one of
+    /// its containers.
+    pub(super) fn next_contexts(self, name: &str) -> Result<(Value, Value), String> {
+        let in_template = container(self.template(), name)?;
+        let admitted = container(self.spec(), name).unwrap_or(in_template);
+        let is_outdated = self.admitted.is_some_and(|pod| {
+            pod["metadata"]["labels"][REVISION_LABEL] != self.set["status"]["updateRevision"]
+        });
+        let next = |admitted: &Value, in_template: &Value| {
+            let mut context = security_context(admitted);
+            if is_outdated && let Value::Object(fields) = security_context(in_template) {
+                for (key, value) in fields {
+                    context[key] = value;
+                }
+            }
+            context
+        };
+        Ok((
+            next(self.spec(), self.template()),
+            next(admitted, in_template),
+        ))
+    }
+
+    /// Completes the manifest of a pod whose first container does the work.
+    pub(super) fn pod(self, name: &str, mut spec: Value, labels: &Labels, mesh: Mesh) -> Value {
+        let inherited = pick(self.template(), COMMON_FIELDS)
+            .into_iter()
+            .chain(pick(self.template(), ADMITTED_FIELDS))
+            .chain(pick(self.spec(), ADMITTED_FIELDS));
+        for (field, value) in inherited {
+            spec[field] = value;
+        }
+        spec["restartPolicy"] = json!("Never");
+        spec["automountServiceAccountToken"] = json!(false);
+
+        // The Cluster Autoscaler evicts no pod without a controller. Its own annotation would make
+        // GKE Autopilot require another kind of node.
+        let mut metadata = json!({
+            "name": name,
+            "labels": labels,
+            "annotations": {
+                "karpenter.sh/do-not-disrupt": "true",
+                DEFAULT_CONTAINER: spec["containers"][0]["name"],
+            },
+            "ownerReferences": [{
+                "apiVersion": "apps/v1", "kind": "StatefulSet",
+                "name": self.set.pointer("/metadata/name"),
+                "uid": self.set.pointer("/metadata/uid"),
+            }],
+        });
+        for (key, value) in self.mesh_switches(mesh, "annotations") {
+            metadata["annotations"][key] = json!(value);
+        }
+        if mesh == Mesh::Outside {
+            metadata["annotations"]["linkerd.io/inject"] = json!("disabled");
+            metadata["annotations"]["sidecar.istio.io/inject"] = json!("false");
+        }
+        json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec})
+    }
+
+    /// The `labels` or the `annotations` of the member by which a pod joins its mesh, or stays out.
+    /// A mesh adds privileged containers, so only an admitted pod can opt in.
+    pub(super) fn mesh_switches(self, mesh: Mesh, place: &str) -> Labels {
+        let member = self.admitted.unwrap_or(&self.set["spec"]["template"]);
+        let may_opt_in = mesh == Mesh::LikeMember && self.admitted.is_some();
+        let mut switches = Labels::new();
+        for key in MESH_SWITCHES {
+            if let Some(value) = member["metadata"][place][key].as_str()
+                && (may_opt_in || matches!(value, "false" | "disabled" | "none"))
+            {
+                switches.insert((*key).to_owned(), value.to_owned());
+            }
+        }
+        switches
+    }
+}
+
+/// Reads the pod for [`Origin::admitted`].
+pub(super) async fn admitted_pod(
+    cluster: &Cluster,
+    workload: &WorkloadRef,
+    member: &PodName,
+) -> Result<Option<Stored<Pod>>, ClusterError> {
+    let pods = cluster.namespaced::<Pod>(&workload.namespace);
+    let is_member =
+        |pod: &Stored<Pod>| pod.is_owned_by(&workload.uid) && pod.label(HELPER_LABEL).is_none();
+    if let Some(own) = pods.find(member.as_str()).await?.filter(is_member) {
+        return Ok(Some(own));
+    }
+    Ok(pods.list().await?.into_iter().find(is_member))
 }
 
 /// Finds a container of a pod template.

@@ -23,11 +23,12 @@ use super::binding::{
 };
 use super::fence::Fence;
 use super::hold::{Hold, is_held_down};
+use super::manifests::{LAST_APPLIED, Manifest};
 use super::{StageProgress, elements, nodes, pick};
 use crate::cluster::{Cause, ClusterError, Pv, Pvc, RequestMode, Stored};
 use crate::model::{
     DATA_SINCE_ANNOTATION, FENCE_LABEL, HELPER_LABEL, HOLD_FINALIZER, OUT_OF_SERVICE_TAINT,
-    POSITION_ANNOTATION, PVC_PROTECTION, Uid, copy_claim_name, parse_quantity,
+    POSITION_ANNOTATION, PVC_PROTECTION, Uid, original_claim, parse_quantity,
 };
 use crate::phrase::{kubectl, text};
 use crate::plan::{BoundVolume, ObjectRef, Plan, Rebinding, VolumeChoice};
@@ -200,8 +201,7 @@ impl Replacement<'_> {
         let mut exchanged = plan
             .rebindings()
             .flat_map(|(_, rebinding)| &rebinding.claims);
-        let is_of_database = owner == assignment.name()
-            || owner == copy_claim_name(assignment.name())
+        let is_of_database = original_claim(owner) == assignment.name()
             || exchanged.any(|claim| claim.name == owner);
         if is_of_database {
             return Ok(());
@@ -243,7 +243,12 @@ impl Replacement<'_> {
             return Ok(StageProgress::Done);
         }
         let has_started = pod.is_some_and(|pod| pod.phase() == "Running");
-        if self.if_not_held == IfNotHeld::Refuse && (has_old_volumes || has_started) {
+        let was_never_scheduled =
+            pod.is_some_and(|pod| pod.has_finalizer(HOLD_FINALIZER) && pod.node().is_none());
+        if self.if_not_held == IfNotHeld::Refuse
+            && (has_old_volumes || has_started)
+            && !was_never_scheduled
+        {
             return Err(ClusterError::Conflict(format!(
                 "pod/{member} is no longer held, and may have written data to its old volumes"
             )));
@@ -392,6 +397,11 @@ impl Replacement<'_> {
             return Ok(());
         }
         let mut patch = temporary_reservation(volume, assignment.name());
+        // The next apply of such a manifest releases the volume, which must outlast that.
+        let of_claim = assignment.claim.as_ref().and_then(Manifest::of_volume_name);
+        if of_claim.or_else(|| Manifest::of_binding(volume)).is_some() {
+            patch["metadata"]["labels"][FENCE_LABEL] = json!("Retain");
+        }
         patch["metadata"]["annotations"][NEXT_CLAIM] =
             json!(assignment.manifest.json().to_string());
         assignment.volume = self.bindings().patch_volume(volume, patch).await?;
@@ -543,15 +553,37 @@ pub(in crate::execute) async fn rebind(
         fences: rebinding.fenced,
     };
 
+    let is_candidate = match hold.plan.exchanged_primary() {
+        Some(primary) => *primary != rebinding.member,
+        None => is_way_back && rebinding.fenced,
+    };
     let volumes = replacement.bindings().volumes();
     let mut assignments = Vec::new();
     for planned in &rebinding.claims {
         let name = &planned.name;
         let (volume, previous) = tokio::try_join!(
-            volumes.get_same(&planned.to.name, &planned.to.uid),
+            volumes.find_same(&planned.to.name, &planned.to.uid),
             volumes.find_same(&planned.from.name, &planned.from.uid)
         )?;
         let claim = replacement.bindings().claims().find(name).await?;
+
+        // Deleting its PVC is the usual repair of a replica. Its new volume has no promoted data.
+        let has_other_volume = claim.as_ref().is_some_and(|claim| {
+            let known = [planned.from.name.as_str(), planned.to.name.as_str()];
+            claim.phase() == "Bound" && !known.contains(&claim.volume_name())
+        });
+        if is_candidate && (has_other_volume || (is_way_back && volume.is_none())) {
+            hold.cluster.warn(format!(
+                "pvc/{name} is left as it is: somebody has deleted or replaced its volume"
+            ));
+            continue;
+        }
+        let Some(volume) = volume else {
+            return Err(ClusterError::NotFound(text!(
+                "pv/{} was deleted",
+                planned.to.name
+            )));
+        };
 
         let saved = std::iter::once(&volume)
             .chain(&previous)
@@ -568,6 +600,9 @@ pub(in crate::execute) async fn rebind(
             volume,
             previous,
         });
+    }
+    if assignments.is_empty() {
+        return Ok(StageProgress::Done);
     }
     replacement
         .advance(hold.pod().await?.as_ref(), assignments)
@@ -637,10 +672,8 @@ pub(in crate::execute) fn next_claim(old: &Pvc, volume: &Pv) -> Value {
 /// adds the owner references.
 pub(in crate::execute) fn replacement_claim(old: &Pvc, volume: Option<&str>) -> Value {
     let mut annotations = old.metadata.annotations.clone().unwrap_or_default();
-    annotations.retain(|key, _| {
-        !BINDING_ANNOTATIONS.contains(&key.as_str())
-            && key != "kubectl.kubernetes.io/last-applied-configuration"
-    });
+    annotations
+        .retain(|key, _| !BINDING_ANNOTATIONS.contains(&key.as_str()) && key != LAST_APPLIED);
 
     let mut spec = pick(&old.json()["spec"], CLAIM_FIELDS);
     if let Some(name) = volume {

@@ -360,7 +360,8 @@ impl Sender<'_> {
             Ok(volume) if volume.is_terminating() => {
                 let objection = Rule::Volume
                     .permanent(format!("pv/{name} is terminating"))
-                    .requirement("the PV must outlast its PVC");
+                    .requirement("the PV must outlast its PVC")
+                    .fix("create it again: see volume-terminating in docs/findings.md");
                 Some(objection.into())
             }
             Ok(_) => None,
@@ -490,7 +491,7 @@ impl Sender<'_> {
         match creation {
             Creation::HelperPod(pod) => {
                 let argv = engines::argv(&pod.operation).map_err(ClusterError::Malformed)?;
-                helper::build(self.cluster, workload, &self.plan.id, pod, &argv).await
+                helper::build(self.cluster, self.plan, &self.plan.id, pod, &argv).await
             }
             Creation::DebugPod(target, stage) => {
                 Box::pin(self.debugger(target).pod_manifest(stage)).await

@@ -10,6 +10,7 @@
 //! waiting     other workloads that lack pods
 //! quota       a ledger of the pods and PVCs that come and go, and room for the journals
 //! room        requests of pods against the capacity of nodes
+//! owners      manifests and backups that rely on the binding of a volume
 //! ```
 
 mod admission;
@@ -17,6 +18,7 @@ mod admitted;
 mod config_maps;
 mod needs;
 mod objects;
+mod owners;
 mod quota;
 mod remaining;
 mod room;

@@ -447,10 +447,12 @@ impl<'a> Needs<'a> {
             }
             Stage::Reserve => {
                 let node = &relocation.target.node;
-                self.add(Need::Change(
-                    format!("taint node/{}", node.name),
-                    Request::Taint { node, add: true },
-                ));
+                if relocation.taints() {
+                    self.add(Need::Change(
+                        format!("taint node/{}", node.name),
+                        Request::Taint { node, add: true },
+                    ));
+                }
                 self.delete_writer(relocation);
             }
             Stage::Unreserve => {
@@ -479,7 +481,9 @@ impl<'a> Needs<'a> {
                         self.add(Need::LastingVolume(volume));
                     }
                 }
-                self.tolerate_taint(member);
+                if relocation.taints() {
+                    self.tolerate_taint(member);
+                }
                 self.start(member, Place::Node(&relocation.target.node.name));
             }
             Stage::SwapBack => {

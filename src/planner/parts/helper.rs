@@ -2,7 +2,7 @@
 
 use super::members::member_server;
 use crate::engine::{HelperTask, Rebuild, RebuildRequest};
-use crate::model::{ContainerName, NodeName, PodName, helper_pod_name};
+use crate::model::{ContainerName, NodeName, PodName, helper_pod_name, writer_pod_name};
 use crate::plan::{Check, Effect, HelperIs, HelperPod, HelperVolumes, Step, Timeout, Undo};
 use crate::planner::Situation;
 
@@ -20,6 +20,7 @@ pub(crate) fn plan_fill(situation: &Situation<'_>, name: &PodName) -> Rebuild {
     let request = RebuildRequest {
         workload: situation.workload,
         name,
+        container: &situation.container_of(name),
         servers: &servers,
     };
     situation.with_answers(|answers| situation.engine.rebuild(answers, &request))
@@ -84,7 +85,15 @@ pub(crate) fn steps(
 }
 
 pub(crate) fn delete_step(member: &PodName) -> Step {
-    let helper = helper_pod_name(member);
+    deletion(helper_pod_name(member), member)
+}
+
+/// Deletes the pod with which a rebuild has provisioned its new volumes.
+pub(crate) fn delete_placeholder_step(member: &PodName) -> Step {
+    deletion(writer_pod_name(member), member)
+}
+
+fn deletion(helper: String, member: &PodName) -> Step {
     let ensures = vec![Check::Helper(helper.clone(), HelperIs::Deleted)];
     let undo = Undo::NotNeeded {
         why: "the helper pod is no longer needed".to_owned(),

@@ -1,8 +1,9 @@
 //! The steps that keep a member down during a run.
 
+use crate::analyze::facts::scheduling;
 use crate::analyze::start_failure;
-use crate::model::{PodManagement, PodName, Snapshot};
-use crate::plan::{AppliedWhen, Check, Effect, MemberIs, Step, Undo};
+use crate::model::{Node, PodManagement, PodName, Snapshot};
+use crate::plan::{AppliedWhen, Check, Effect, MemberIs, ObjectRef, Rebinding, Step, Undo};
 use crate::planner::{START_TIMEOUT, Situation};
 
 /// Holds a member before its pod is stopped. The undo waits for `rejoined_when`.
@@ -111,4 +112,24 @@ pub fn why_pod_must_be_replaced(
         return Some("it fails, and its template has changed".to_owned());
     }
     None
+}
+
+/// Whether a node that accepts pods can mount the old volumes of a member, and not its new ones.
+/// Otherwise the scheduler would not place it with the old ones either.
+pub fn has_node_of_its_own(snapshot: &Snapshot, rebinding: &Rebinding) -> bool {
+    let member = rebinding.member.as_str();
+    let Some(set) = snapshot.workloads.iter().find(|set| set.has_member(member)) else {
+        return false;
+    };
+    let can_mount = |node: &Node, planned: &ObjectRef| {
+        let mut volumes = snapshot.volumes.iter();
+        volumes.any(|volume| volume.meta.uid == planned.uid && volume.is_accessible_from(node))
+    };
+    let stopped = [&rebinding.member, &rebinding.source];
+    snapshot.nodes.iter().any(|node| {
+        let mut claims = rebinding.claims.iter();
+        claims.clone().all(|claim| can_mount(node, &claim.from))
+            && !claims.all(|claim| can_mount(node, &claim.to))
+            && scheduling::conflicts(snapshot, set, node, &stopped).is_empty()
+    })
 }

@@ -2,6 +2,7 @@
 //! are above the commands.
 
 pub(super) mod checks;
-pub(super) mod dead_node;
+pub(super) mod in_effect;
 pub(super) mod scope;
 pub(super) mod undo;
+pub(super) mod waits;

@@ -5,7 +5,7 @@ use crate::analyze::{POD_NAME_LABEL, group_by_objects, is_primary_label};
 use crate::engines;
 use crate::model::{
     AddressList, Endpoint, Pod, PodName, Recipient, Resource, Snapshot, Volume, Workload,
-    helper_pod_name, is_name, original_claim, split_ordinal,
+    helper_pod_name, is_name, original_claim, split_ordinal, writer_pod_name,
 };
 use crate::plan::{
     BoundVolume, Effect, EndpointTarget, Goal, Plan, Relocation, RequiredReads, ResizeEffect, Touch,
@@ -152,7 +152,9 @@ fn validate_effect(plan: &Plan, effect: &Effect) -> Result<(), String> {
             .claims
             .iter()
             .all(|claim| may_be_of_member(plan, &claim.name, &target.member)),
-        Effect::DeleteHelperPod { helper, member } => *helper == helper_pod_name(member),
+        Effect::DeleteHelperPod { helper, member } => {
+            [helper_pod_name(member), writer_pod_name(member)].contains(helper)
+        }
         Effect::Resize(_)
         | Effect::SnapshotClaims { .. }
         | Effect::SetReplicas { .. }

@@ -196,7 +196,7 @@ fn can_start(run: &Run, effect: &Effect) -> Option<Check> {
 /// During the promotion, the candidate stays held until that pod has cancelled it. In a failover,
 /// a new pod may wait for the failed primary, so the held one is needed before the promotion too.
 pub fn promoting_pod(run: &Run) -> Option<&ObjectRef> {
-    let candidate = WayBack::of(&run.plan)?.candidate;
+    let candidate = WayBackSteps::of(&run.plan)?.candidate;
     let is_needed = match run.progress(run.plan.point_of_no_return()?) {
         Progress::Waiting => {
             let is_hold = |step: &Step| matches!(step.effect, Effect::Hold { .. });
@@ -221,8 +221,20 @@ fn deleted_pod<'s>(step: &'s Step, member: &PodName) -> Option<&'s ObjectRef> {
     (pod.name == member.0).then_some(pod)
 }
 
+/// What the return of a primary to its own volumes costs, once an exchange has promoted the
+/// candidate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WayBack {
+    /// No client can have written to the promoted data.
+    Lossless,
+    /// The primary may have run with the promoted data, and a replica may have its writes.
+    BehindReplica,
+    /// The same, but no replica runs, so no other way leads to a primary.
+    LastResort,
+}
+
 /// The parts of an exchange of volumes that its undo needs after the point of no return.
-struct WayBack<'p> {
+struct WayBackSteps<'p> {
     /// The steps that start the primary with its own volumes.
     steps: &'p [Step],
     /// The member that gets those volumes otherwise.
@@ -231,7 +243,7 @@ struct WayBack<'p> {
     closed_by: usize,
 }
 
-impl<'p> WayBack<'p> {
+impl<'p> WayBackSteps<'p> {
     fn of(plan: &'p Plan) -> Option<Self> {
         let steps = plan
             .phases
@@ -250,11 +262,11 @@ impl<'p> WayBack<'p> {
 /// Plans the return of a primary to its own volumes in an exchange. The data of the candidate may
 /// have been promoted, and stays fenced.
 pub fn way_back(run: &Run, id: RunId, now: Timestamp) -> Option<Plan> {
-    let WayBack {
+    let WayBackSteps {
         steps,
         candidate,
         closed_by,
-    } = WayBack::of(&run.plan)?;
+    } = WayBackSteps::of(&run.plan)?;
     if run.progress(closed_by) != Progress::Waiting {
         return None;
     }
@@ -274,7 +286,11 @@ pub fn way_back(run: &Run, id: RunId, now: Timestamp) -> Option<Plan> {
         return Some(Plan { notes, ..empty }.with_phases([Phase::of([hold::release(candidate)])]));
     }
 
-    let mut steps = steps.to_vec();
+    // The primary accepts writes before the steps for the candidate, which may fail.
+    let fences_candidate =
+        |step: &Step| matches!(&step.effect, Effect::Rebind(rebinding) if rebinding.fenced);
+    let (of_primary, of_candidate) = steps.split_at(steps.iter().position(fences_candidate)?);
+    let mut steps = of_primary.to_vec();
 
     // Revert the preparations of all members but the candidate.
     let preparations: Vec<&Step> = run
@@ -293,6 +309,7 @@ pub fn way_back(run: &Run, id: RunId, now: Timestamp) -> Option<Plan> {
             steps.push(reversed);
         }
     }
+    steps.extend_from_slice(of_candidate);
     for step in &mut steps {
         step.timeout = step.timeout.max(MIN_STEP_TIMEOUT);
     }
@@ -302,7 +319,7 @@ pub fn way_back(run: &Run, id: RunId, now: Timestamp) -> Option<Plan> {
         &[candidate, &run.plan.workload.namespace],
     );
     let notes = vec![text!(
-        "{candidate} stays fenced, and its volume is kept; afterwards run {}",
+        "the volume of {candidate} is kept; while {candidate} has it, it stays fenced: run {}",
         rebuild
     )];
     Some(Plan { notes, ..empty }.with_phases([Phase::of(steps)]))
@@ -473,7 +490,7 @@ fn still_replicating(run: &Run, index: usize) -> Vec<Check> {
 }
 
 /// Refuses to undo a run after its point of no return.
-pub fn check_reversible(run: &Run, undo: &Plan) -> Option<Objection> {
+pub fn check_reversible(run: &Run, undo: &Plan, cost: Option<WayBack>) -> Option<Objection> {
     // The target node may have failed before the member has started there.
     let can_return = run.is_unfinished()
         && undo
@@ -483,7 +500,8 @@ pub fn check_reversible(run: &Run, undo: &Plan) -> Option<Objection> {
     if can_return && matches!(undo.volume, Some(VolumeChoice::Old | VolumeChoice::Current)) {
         return None;
     }
-    if has_way_back && undo.volume == Some(VolumeChoice::Old) {
+    let loses_nothing = cost == Some(WayBack::Lossless) && !run.plan.goal.is_failover();
+    if has_way_back && (undo.volume == Some(VolumeChoice::Old) || loses_nothing) {
         return None;
     }
 
@@ -516,6 +534,11 @@ pub fn check_reversible(run: &Run, undo: &Plan) -> Option<Objection> {
         return Some(objection.fix(text!("{when}switch back with {}", promote(from))));
     }
     if has_way_back && let Some(primary) = goal.new_primary() {
+        if cost == Some(WayBack::BehindReplica) {
+            return Some(objection.detail(format!(
+                "another member may have writes that the old volumes of {primary} lack"
+            )));
+        }
         return Some(objection.fix(format!(
             "to start {primary} with its old volumes, without what it has written since, pass \
              --volume old"

@@ -16,6 +16,12 @@ const PATIENCE: Duration = Duration::from_secs(30);
 /// The most commands after a fault in a run, where a command may come too early.
 const MAX_RECOVERY_COMMANDS: usize = 8;
 
+/// The most commands until writes work and no run is open, whatever has happened since a kill.
+const MAX_COMMANDS_FOR_WRITES: usize = 3;
+
+/// The answers to the questions of a failover.
+const FAILOVER_ANSWERS: &str = "--accept-loss any --allow node-off";
+
 /// The time in which a person reads an error.
 const READING_TIME: Duration = Duration::from_secs(5);
 
@@ -27,6 +33,9 @@ const OF_RUNS: [&str; 5] = [
     "member-fenced",
     "writes-to-replica",
 ];
+
+/// With these findings, clients cannot write although there is a primary.
+const AGAINST_WRITES: [&str; 3] = ["primary-read-only", "writes-to-replica", "writes-unrouted"];
 
 /// The findings that the setup of a test causes, or a job that has ended as planned.
 const UNRELATED: &[&str] = &[
@@ -148,6 +157,63 @@ impl Namespace {
         panic!("a dead end: {}", self.screen(set));
     }
 
+    /// Types what `status` prints, and what a command that fails prints, until there is a primary
+    /// and no run is open.
+    #[track_caller]
+    pub(crate) fn restore_writes(&self, set: &str) {
+        let mut typed: Vec<String> = Vec::new();
+        let mut hinted = None;
+        let mut succeeded = None;
+        while let Some(printed) = self.next_command_for_writes(set, succeeded.as_deref()) {
+            let mut line = hinted.take().unwrap_or(printed);
+            assert!(
+                typed.len() < MAX_COMMANDS_FOR_WRITES,
+                "a dead end after {typed:#?}: {}",
+                self.screen(set)
+            );
+            if line.contains("--failover") {
+                line = format!("{line} {FAILOVER_ANSWERS}");
+            }
+            let result = self.try_line(&line);
+            self.record(&result.combined());
+            if result.code != 0 {
+                let (_, error) = result.stderr.split_once("error: ").unwrap_or_default();
+                println!("  exit code {}: {error}", result.code);
+                let is_other = |part: &&str| verb_of(part) != verb_of(&line) && !is_read(part);
+                let mut commands = error.split('`').filter(|part| part.starts_with("kubectl "));
+                hinted = commands.find(is_other).map(str::to_owned);
+            }
+            succeeded = (result.code == 0).then(|| line.clone());
+            typed.push(line);
+        }
+    }
+
+    /// `None` once clients have a primary, and no run is open. A finding may outlast the command
+    /// that has just `succeeded`.
+    #[track_caller]
+    fn next_command_for_writes(&self, set: &str, succeeded: Option<&str>) -> Option<String> {
+        let began = Instant::now();
+        eventually("a primary, or a command", || {
+            let report = self.try_report(set, &[])?;
+            let has = |codes: &[&str]| {
+                findings(&report)
+                    .iter()
+                    .any(|finding| codes.iter().any(|code| finding["code"] == *code))
+            };
+            let is_open = has(&["writes-down", "unfinished-run"]);
+            let has_primary = report["head"]["primaries"]["value"][0].is_string();
+            if has_primary && !is_open && !has(&AGAINST_WRITES) {
+                return Ok(None);
+            }
+            // Nobody repairs a member that is only starting.
+            let is_due = began.elapsed() > PATIENCE || (is_open && succeeded.is_none());
+            match first_change(&report) {
+                Some(line) if is_due || (is_open && has_primary) => Ok(Some(line)),
+                Some(_) | None => Err(short(&report)),
+            }
+        })
+    }
+
     /// Waits for the first change that `status` prints while writes are down or a run is
     /// unfinished. `None` once there is a primary, and no such run.
     #[track_caller]
@@ -189,6 +255,11 @@ impl Namespace {
             }
         })
     }
+}
+
+/// What a line does, whichever run it names.
+fn verb_of(line: &str) -> (Option<&str>, bool) {
+    (line.split(' ').nth(2), line.contains("--abandon"))
 }
 
 fn is_read(line: &str) -> bool {

@@ -45,6 +45,8 @@ volume-retained:
       status: {phase: Released}
 volume-failed:
   objects: {PersistentVolume/pv-0: {status: {phase: Failed, message: could not be recycled}}}
+volume-terminating:
+  objects: {PersistentVolume/pv-0: {metadata: {deletionTimestamp: "2026-01-01T00:00:00Z", finalizers: [kubernetes.io/pv-protection]}}}
 volume-of-another-pvc:
   objects: {PersistentVolume/pv-2: {spec: {claimRef: {name: data-db-3}}}}
 volume-location-shared:

@@ -51,15 +51,9 @@ fn check_claim(
     if claim.meta.deleting.is_some() {
         findings.push(terminating_finding(context, ordinal, pvc));
     } else if claim.phase == "Lost" {
-        // In the middle of an exchange, the other member has this volume already.
-        let holder = pvc.named_volume.and_then(|volume| {
-            context
-                .index
-                .claim(context.namespace(), volume.claim.as_ref()?.name.as_str())
-        });
-        let is_half_exchanged =
-            holder.is_some_and(|holder| holder.is_exchanged && holder.meta.uid != claim.meta.uid);
-        if !ordinal.has_fenced_volumes() && !is_half_exchanged {
+        if context.index.snapshot().is_given_away(claim) {
+            findings.extend(given_away_finding(context, ordinal, pvc));
+        } else if !ordinal.has_fenced_volumes() {
             let lost = lost_finding(ordinal, pvc, claim);
             findings.push(older_data::with_lost_volume(context, ordinal, pvc, lost));
         }
@@ -159,6 +153,25 @@ fn terminating_finding(
         )),
         None => finding.why("a deletion cannot be undone"),
     }
+}
+
+/// In the middle of an exchange, the other member has this volume already. That is a problem only
+/// once no run is left to replace the PVC.
+fn given_away_finding(
+    context: &SetContext<'_>,
+    ordinal: &OrdinalContext<'_>,
+    pvc: &ClaimContext<'_>,
+) -> Option<Finding> {
+    let runs = context.index.runs()?;
+    if runs
+        .iter()
+        .any(|run| run.state.blocks_changes() && run.members.contains(&ordinal.name))
+    {
+        return None;
+    }
+    let finding = Finding::new(Severity::Critical, Code::ClaimLost, &pvc.name, "is Lost")
+        .why("an abandoned exchange has given its volume to another member");
+    Some(finding.next(context.plugin(Request::Rebuild(ordinal.name.clone()))))
 }
 
 fn lost_finding(ordinal: &OrdinalContext<'_>, pvc: &ClaimContext<'_>, claim: &Claim) -> Finding {

@@ -73,7 +73,13 @@ pub(crate) fn find(
     } else {
         "their old data"
     };
-    let why = if idle {
+    let lost = orphaned.iter().find(|one| one.claim.phase == "Lost");
+    let why = if let Some(lost) = lost.filter(|_| primary.is_none()) {
+        format!(
+            "pvc/{} is Lost: its PV was deleted, or belongs to another PVC, as after `adopt`",
+            lost.claim.name
+        )
+    } else if idle {
         format!("the StatefulSet is scaled to 0; scaling up reuses {old}")
     } else if let Some(primary) = primary {
         format!(

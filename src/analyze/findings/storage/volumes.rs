@@ -66,7 +66,7 @@ fn report_retained(context: &SetContext<'_>, findings: &mut Vec<Finding>) {
         };
         let data = RetainedData::of(volume, context.index.all_volumes());
         let predicate = format!("is retained{}", size_clause(volume));
-        let evidence = format!("it has {}", data.describe(&pod));
+        let evidence = format!("it has {}", data.describe(volume, &pod));
         let why = if data.may_be_only_copy() {
             "check that you do not need this data before you delete it"
         } else {
@@ -157,9 +157,32 @@ fn check_volume(
         );
     }
     if volume.belongs_to(claim) {
+        findings.extend(check_terminating(context, pvc, volume));
         findings.extend(check_node_access(context, pvc, volume));
         findings.extend(check_run_taint(context, pvc, volume));
     }
+}
+
+/// A PV in use outlasts its deletion only as long as it is bound to its PVC.
+fn check_terminating(
+    context: &SetContext<'_>,
+    pvc: &ClaimContext<'_>,
+    volume: &Volume,
+) -> Option<Finding> {
+    volume.meta.deleting?;
+    let code = Code::VolumeTerminating;
+    let finding = volume_finding(Severity::Warning, code, pvc, volume, "is terminating").why(
+        "it ends with its PVC, so no command that replaces that PVC can run; docs/findings.md \
+         shows how to create the PV again",
+    );
+    Some(if volume.reclaim_policy == "Retain" {
+        finding
+    } else {
+        finding.option(
+            "first keep its data",
+            context.change(Change::RetainVolume(volume.name())),
+        )
+    })
 }
 
 /// Reports a volume whose node a run blocks with a taint. That takes seconds, unless the run was

@@ -5,7 +5,7 @@
 use super::{operations, server};
 use crate::engine::configuration::{Configurator, MemoryKeeper};
 use crate::engine::{MemberServer, ProbeAnswers};
-use crate::model::{Applies, PodName, entry_names};
+use crate::model::{Applies, ContainerName, PodName, entry_names};
 use crate::phrase::few;
 use crate::plan::{Effect, Step, Timeout, Undo};
 
@@ -41,6 +41,7 @@ pub(super) fn configure_copy(
     answers: &ProbeAnswers<'_>,
     primary: &MemberServer,
     copy: &PodName,
+    container: &ContainerName,
 ) -> Option<Step> {
     let from = primary.name();
     let configuration = answers.topology.configuration_of(&from)?;
@@ -52,7 +53,7 @@ pub(super) fn configure_copy(
     let effect = Effect::PipeToNewPod {
         from: primary.process(operations::EXPORT_CONFIGURATION.with_entries(&keys)),
         member: copy.clone(),
-        container: primary.container.clone(),
+        container: container.clone(),
         description: format!("configure {copy} like {from}: {}", few(&entry_names(&keys))),
         operation: operations::ADOPT_CONFIGURATION.with_entries(&keys),
     };

@@ -46,8 +46,7 @@ impl Debugger<'_> {
             port: None,
         };
         let idle = IDLE.map(str::to_owned);
-        let mut pod =
-            helper::build(cluster, &plan.workload, plan.original_run(), &helper, &idle).await?;
+        let mut pod = helper::build(cluster, plan, plan.original_run(), &helper, &idle).await?;
         pod["metadata"]["annotations"][OPERATION_ANNOTATION] = json!(operation(stage));
 
         let set = statefulset::read(cluster, &plan.workload).await?;

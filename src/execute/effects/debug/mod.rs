@@ -143,14 +143,15 @@ impl Debugger<'_> {
             && pod.annotation(OPERATION_ANNOTATION) == Some(manifest::operation(stage))
             && !pod.is_terminating();
         if is_own {
-            if pod.is_running() {
+            let has_ended = is_terminal_phase(pod.phase()) || pod.main_container_end().is_some();
+            if pod.is_running() && !has_ended {
                 start.since.set(None);
                 start.is_created.set(false);
                 return Ok(());
             }
             if !start.omits_init.get() && start.is_blocked_by_init(&pod) {
                 start.omits_init.set(true);
-            } else if !is_terminal_phase(pod.phase()) {
+            } else if !has_ended {
                 let is_error = pod
                     .waiting_reason()
                     .is_some_and(|reason| START_ERRORS.contains(&reason));
@@ -238,8 +239,10 @@ pub(super) fn is_writer(pod: &Stored<Pod>) -> bool {
 
 fn why_ended(pod: &Stored<Pod>) -> Text {
     let status = &pod.json()["status"];
-    let of_container = &status["containerStatuses"][0]["state"]["terminated"]["message"];
-    let message = status["message"].as_str().or(of_container.as_str());
+    let of_container = pod
+        .main_container_end()
+        .and_then(|end| end.message.as_deref());
+    let message = status["message"].as_str().or(of_container);
     text!(
         "the helper pod has ended: {}; if its image has no `sh`, name another one with --image",
         Quote::brief(message.unwrap_or_default())

@@ -208,6 +208,13 @@ impl Migration<'_> {
             return Ok(StageProgress::Done);
         }
 
+        if !self.relocation.taints() {
+            return Ok(StageProgress::Waiting(text!(
+                "{member} is not scheduled yet ({})",
+                pod.pending_reason()
+            )));
+        }
+
         // The pod also tolerates the taints of other migrations. Otherwise two migrations to one
         // node would wait for each other.
         let node = self

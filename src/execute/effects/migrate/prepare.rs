@@ -10,6 +10,7 @@ use super::pods::{Blueprint, Relabelling, Side, VOLUMES_DIR, WORK_DIR};
 use super::volumes::{COPIED_ANNOTATION, STATIC_ANNOTATION};
 use crate::cluster::{ClusterError, Pv, Stored};
 use crate::execute::effects::mover::stop_movers_script;
+use crate::execute::effects::pod_template::{self, Mesh, Origin};
 use crate::execute::effects::{StageProgress, labels, statefulset};
 use crate::model::{Answer, PodName, Probe, Script};
 use crate::phrase::{Quote, few, name_or_quote, text};
@@ -34,9 +35,7 @@ done"#
 
 /// Whether the container of a copy pod could not start its command.
 fn lacks_shell(pod: &Stored<Pod>) -> bool {
-    let ended = pod
-        .first_container_state()
-        .and_then(|state| state.terminated.as_ref());
+    let ended = pod.main_container_end();
     ended.and_then(|end| end.reason.as_deref()) == Some("StartError")
 }
 
@@ -104,22 +103,30 @@ impl Migration<'_> {
         }
 
         let set = statefulset::read(self.cluster, self.workload).await?;
-        let member = self.member_pod().await?;
+        let member = &self.relocation.member;
+        let admitted = pod_template::admitted_pod(self.cluster, self.workload, member).await?;
+        let own = admitted
+            .as_ref()
+            .filter(|pod| pod.name() == member.as_str());
         let relabelling = match side {
-            Side::Reader => self.relabelling(member.as_ref()).await,
+            Side::Reader => self.relabelling(own).await,
             Side::Writer => Relabelling::Harmless,
         };
         let blueprint = Blueprint {
-            set: set.json(),
-            member: member.as_ref().map(Stored::json),
+            origin: Origin {
+                set: set.json(),
+                admitted: admitted.as_ref().map(Stored::json),
+            },
             relocation: self.relocation,
             run: self.run,
             relabelling,
         };
 
-        let mut manifest = blueprint.manifest(side).map_err(ClusterError::Malformed)?;
-        let labels = labels::of_pods(self.cluster, self.workload, self.run).await?;
-        manifest["metadata"]["labels"] = json!(labels);
+        let of_mesh = blueprint.origin.mesh_switches(Mesh::Outside, "labels");
+        let labels = labels::of_pods(self.cluster, self.workload, self.run, of_mesh).await?;
+        let mut manifest = blueprint
+            .manifest(side, &labels)
+            .map_err(ClusterError::Malformed)?;
 
         // Only the API server can tell whether a `LimitRange` admits small requests.
         match self.pods().dry_run_create(&manifest).await {
@@ -145,9 +152,7 @@ impl Migration<'_> {
         };
         self.require_owned(&pod, &format!("pod/{name}"))?;
 
-        let ended = pod
-            .first_container_state()
-            .and_then(|state| state.terminated.as_ref());
+        let ended = pod.main_container_end();
         let lacks_shell = lacks_shell(&pod);
         match pod.phase() {
             _ if pod.is_terminating() => Ok(Some(format!("{name} is terminating"))),
@@ -166,7 +171,10 @@ impl Migration<'_> {
             ))),
             "Failed" | "Succeeded" => {
                 self.pods().delete(&name, pod.uid()).await?;
-                Ok(Some(format!("{name} has ended and is being recreated")))
+                match pod.rejection() {
+                    Some(why) => Err(ClusterError::Conflict(why)),
+                    None => Ok(Some(format!("{name} has ended and is being recreated"))),
+                }
             }
             _ => Ok(Some(format!(
                 "{name} is starting ({})",

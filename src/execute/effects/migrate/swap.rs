@@ -73,8 +73,10 @@ impl Migration<'_> {
     /// Reserves the target node for the member, and frees the new volumes.
     pub(super) async fn reserve(&self) -> Result<StageProgress, ClusterError> {
         complete!(self.require_current_copy());
-        self.set_relocation_taint(&self.relocation.target, true, RequestMode::Apply)
-            .await?;
+        if self.relocation.taints() {
+            self.set_relocation_taint(&self.relocation.target, true, RequestMode::Apply)
+                .await?;
+        }
 
         // It is idle, and its data is on the disk: waiting for its kubelet would only add to the
         // downtime.

@@ -10,6 +10,7 @@ use crate::execute::effects::fence::{Fence, is_fenced};
 use crate::execute::effects::labels::label_claim;
 use crate::execute::effects::recreate::set_class;
 use crate::execute::effects::replacement::{PROVISIONER, SELECTED_NODE, replacement_claim};
+use crate::execute::effects::{elements, remove, statefulset};
 use crate::model::{HELPER_LABEL, PROVISIONED_BY};
 use crate::phrase::{bytes, name_or_quote, quantity, text};
 use crate::plan::RelocatedClaim;
@@ -155,12 +156,33 @@ impl Migration<'_> {
         old: &Pvc,
     ) -> Result<Value, ClusterError> {
         // Provisioners and admission policies may depend on the labels and annotations.
-        let mut claim = new_claim(relocated, old, None);
+        let mut claim = self.new_claim(relocated, old, None).await?;
         claim["metadata"]["name"] = json!(relocated.copy_claim_name());
         claim["metadata"]["labels"][HELPER_LABEL] = json!(self.run);
         claim["spec"]["resources"] =
             json!({"requests": {"storage": quantity(relocated.new_bytes())}});
         label_claim(self.cluster, self.workload, &mut claim).await?;
+        Ok(claim)
+    }
+
+    /// The manifest of a PVC for the new volume.
+    async fn new_claim(
+        &self,
+        relocated: &RelocatedClaim,
+        old: &Pvc,
+        volume: Option<&str>,
+    ) -> Result<Value, ClusterError> {
+        let set = statefulset::read(self.cluster, self.workload).await?;
+        let template = elements(&set.json()["spec"]["volumeClaimTemplates"])
+            .find(|template| template["metadata"]["name"] == relocated.template);
+        let mut claim = replacement_claim(old, volume);
+        if let Some(new) = &relocated.new {
+            set_class(&mut claim, &new.class);
+            claim["spec"]["resources"] = json!({"requests": {"storage": quantity(new.bytes)}});
+        }
+        if let Some(template) = template {
+            follow_template(&mut claim, &template["spec"], self.relocation.empty);
+        }
         Ok(claim)
     }
 
@@ -191,7 +213,8 @@ impl Migration<'_> {
             )));
         }
 
-        let manifest = new_claim(relocated, old, Some(name)).to_string();
+        let manifest = self.new_claim(relocated, old, Some(name)).await?;
+        let manifest = manifest.to_string();
         let policy = volume.reclaim_policy();
         let is_known = volume.label(HELPER_LABEL) == Some(&self.run.0);
         if is_known
@@ -315,14 +338,22 @@ fn provisioning_status(claim: &Pvc) -> Option<String> {
     ))
 }
 
-/// The manifest of a PVC for the new volume.
-fn new_claim(relocated: &RelocatedClaim, old: &Pvc, volume: Option<&str>) -> Value {
-    let mut claim = replacement_claim(old, volume);
-    if let Some(new) = &relocated.new {
-        set_class(&mut claim, &new.class);
-        claim["spec"]["resources"] = json!({"requests": {"storage": quantity(new.bytes)}});
+/// Replaces the fields of a PVC that may have fitted only its old volume. A copy keeps the access
+/// modes and the attributes of its original; an empty volume has no original.
+fn follow_template(claim: &mut Value, template: &Value, is_empty: bool) {
+    let class = &template["storageClassName"];
+    let has_same_class = class.is_null() || *class == claim["spec"]["storageClassName"];
+    let fields: &[&str] = if is_empty && has_same_class {
+        &["selector", "accessModes", "volumeAttributesClassName"]
+    } else {
+        &["selector"]
+    };
+    for field in fields {
+        remove(claim, "/spec", field);
+        if has_same_class && let Some(value) = template.get(field) {
+            claim["spec"][field] = value.clone();
+        }
     }
-    claim
 }
 
 pub(super) fn deleted_error(what: &str) -> ClusterError {
@@ -361,6 +392,24 @@ mod tests {
                 "{shown}"
             );
         }
+    }
+
+    #[test]
+    fn a_new_pvc_has_no_field_that_fitted_only_the_old_volume() {
+        let template = json!({"storageClassName": "fast", "accessModes": ["ReadWriteOnce"]});
+        let next = |is_empty| {
+            let mut claim = json!({"spec": {
+                "storageClassName": "fast",
+                "accessModes": ["ReadWriteMany"],
+                "selector": {"matchLabels": {"disk": "7"}},
+                "volumeAttributesClassName": "gold",
+            }});
+            follow_template(&mut claim, &template, is_empty);
+            claim["spec"].take()
+        };
+        assert_eq!(next(true), template);
+        assert_eq!(next(false)["selector"], Value::Null);
+        assert_eq!(next(false)["volumeAttributesClassName"], "gold");
     }
 
     #[test]

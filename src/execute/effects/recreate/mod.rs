@@ -22,6 +22,7 @@ use k8s_openapi::{Metadata, NamespaceResourceScope};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+use super::manifests::LAST_APPLIED;
 use super::rollout::require_observed;
 use super::{StageProgress, elements, mounts, pick, remove, selects, statefulset};
 use crate::cluster::{
@@ -36,7 +37,6 @@ use crate::plan::{
 pub(crate) use selectors::read_selections;
 
 const POLICY: &str = "persistentVolumeClaimRetentionPolicy";
-const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 /// The annotation of a StatefulSet with the run that must still restore its settings.
 const RECREATED_BY: &str = "kubectl-stateful.io/recreated-by";
 /// How long the garbage collector may take to orphan the pods before the wait is reported, and can

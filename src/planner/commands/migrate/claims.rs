@@ -1,10 +1,7 @@
 //! Reasons not to migrate a PVC and its PV.
 
-use super::{Destination, MemberVolume, MemberVolumes};
-use crate::model::{
-    ClaimReference, Expansion, HELPER_LABEL, Node, Objection, RETAINED_LABEL, Rule, Volume,
-    copy_claim_name,
-};
+use super::{MemberVolume, MemberVolumes};
+use crate::model::{ClaimReference, Expansion, HELPER_LABEL, Objection, Rule, Volume};
 use crate::phrase::{list, text};
 use crate::planner::Situation;
 
@@ -13,7 +10,6 @@ pub(super) fn objections(
     situation: &Situation<'_>,
     member: &MemberVolumes<'_>,
     volume: &MemberVolume<'_>,
-    to: Destination<'_>,
 ) -> Vec<Objection> {
     let mut objections = match (volume.volume.is_fenced(), member.is_absent) {
         (true, true) if volume.claim.meta.deleting.is_some() => {
@@ -44,9 +40,6 @@ pub(super) fn objections(
     if volume.is_replaced {
         objections.extend(check_copyable(situation, volume));
         objections.extend(check_class(situation, member, volume));
-        if let Destination::Node(target) = to {
-            objections.extend(check_new_directory(situation, volume, target));
-        }
     } else if !member.stays {
         objections.extend(check_reattachable(volume));
     }
@@ -177,41 +170,6 @@ fn check_class(
     );
     let rule = "the new volume must be provisioned on the node of its pod (WaitForFirstConsumer)";
     Some(Rule::Class.permanent(reason).requirement(rule))
-}
-
-/// Refuses if the temporary PVC would get the directory that an earlier one of its name has got.
-fn check_new_directory(
-    situation: &Situation<'_>,
-    volume: &MemberVolume<'_>,
-    target: &Node,
-) -> Option<Objection> {
-    let name = &volume.claim.meta.name;
-    let temporary = copy_claim_name(name);
-    let is_in_the_way = |other: &&Volume| {
-        let Some(claim) = &other.claim else {
-            return false;
-        };
-        // The checks are repeated when the run has its new volume already.
-        let is_of_this_run =
-            claim.name.0 == temporary && !other.meta.labels.contains_key(RETAINED_LABEL);
-        claim.namespace == *situation.namespace()
-            && !is_of_this_run
-            && Some(&other.class) == volume.class.as_ref()
-            && other.is_accessible_from(target)
-            && other.is_named_after(&temporary)
-    };
-    let other = situation.snapshot.volumes.iter().find(is_in_the_way)?;
-
-    let reason = format!(
-        "the new volume of pvc/{name} would get the directory of pv/{}, {}",
-        other.meta.name, other.location
-    );
-    let rule = if other.node_terms.is_empty() {
-        "while that PV exists, the new volume needs another StorageClass"
-    } else {
-        "while that PV exists, the new volume needs another node or StorageClass"
-    };
-    Some(Rule::SharedLocation.permanent(reason).requirement(rule))
 }
 
 /// Reasons not to reattach a volume.

@@ -6,8 +6,8 @@ use jiff::Timestamp;
 
 use crate::analyze::facts::PodState;
 use crate::model::{
-    Claim, ClaimReference, Code, Node, NodeName, Objection, ObjectionKind, Overrides, Pod, PodName,
-    RETAINED_LABEL, Resource, RetainedData, Rule, SavedCopy, Volume,
+    Claim, ClaimName, ClaimReference, Code, Node, NodeName, Objection, ObjectionKind, Overrides,
+    Pod, PodName, RETAINED_LABEL, Resource, RetainedData, Rule, SavedCopy, Volume,
 };
 use crate::phrase::{Text, bytes, count, duration, kubectl, text};
 use crate::plan::{
@@ -143,6 +143,14 @@ pub fn cleanup(
         objections.extend(check_member(situation, member, !volumes.is_empty()));
         steps.extend(tainted.iter().map(|node| remove_taint_step(node, member)));
         for volume in volumes {
+            if let Some(origin) = awaiting_origin(situation, volume) {
+                notes.push(text!(
+                    "pv/{} is kept: it was adopted from pvc/{origin}, which still names it; only \
+                     if that data is not needed, delete that PVC, and run `cleanup` again",
+                    volume.meta.name
+                ));
+                continue;
+            }
             objections.extend(check_unused(volume).or_else(|| check_last_copy(situation)));
             if request.is_unattended {
                 objections.extend(check_redundant(situation, member, volume));
@@ -318,6 +326,16 @@ fn old_volumes<'a>(situation: &Situation<'a>, member: &PodName) -> Vec<&'a Volum
     volumes
 }
 
+/// The PVC from which a volume was adopted, if that still exists. No check of this database says
+/// anything about the data of its owner.
+fn awaiting_origin<'v>(situation: &Situation<'_>, volume: &'v Volume) -> Option<&'v ClaimName> {
+    let origin = volume.taken_from.as_ref()?;
+    let mut claims = situation.snapshot.claims.iter();
+    claims
+        .any(|claim| claim.meta.uid == origin.uid && claim.meta.deleting.is_none())
+        .then_some(&origin.name)
+}
+
 fn current_claims<'a>(
     situation: &Situation<'a>,
     member: &PodName,
@@ -444,7 +462,7 @@ fn contents_note(situation: &Situation<'_>, member: &PodName, volume: &Volume) -
     };
     format!(
         "pv/{name} ({size}{place}) has {}; {age}",
-        RetainedData::of(volume, &situation.snapshot.volumes).describe(member)
+        RetainedData::of(volume, &situation.snapshot.volumes).describe(volume, member)
     )
 }
 

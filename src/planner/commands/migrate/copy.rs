@@ -108,11 +108,11 @@ pub(super) fn build_relocation(
             .classes
             .iter()
             .find(|class| Some(&class.meta.name) == volume.class.as_ref());
-        let new = change.zip(class).map(|(change, class)| NewVolume {
+        let differs = change.is_some() || volume.class != volume.claim.class;
+        let new = class.filter(|_| differs).map(|class| NewVolume {
             class: class.meta.name.clone(),
             bytes: change
-                .bytes
-                .or(volume.claim.requested_bytes)
+                .and_then(|change| change.bytes.or(volume.claim.requested_bytes))
                 .unwrap_or(bytes),
             is_retained: class.reclaim_policy == "Retain",
         });
@@ -150,6 +150,7 @@ pub(super) fn build_relocation(
         verify_all: request.copy.verify_all,
         empty,
         is_unpinned: member.is_unpinned(),
+        is_on_network: member.is_unpinned() && member.stays_on_network(),
         may_have_diverged: empty && !is_redundant(situation, &member.row.pod),
         was_fenced: situation.is_fenced(&member.row.pod),
         is_absent: member.is_absent,
@@ -242,7 +243,7 @@ fn work(
     let reserve = stage_step(
         Stage::Reserve,
         relocation,
-        undo_by(Stage::Unreserve, relocation),
+        undo_of_reserve(relocation),
         limit,
     );
     let final_pass = [finish, reserve].map(|step| Step {
@@ -503,4 +504,13 @@ fn notes(
         .chain(stays_cordoned_note(member))
         .chain(restart_notes(situation, member))
         .collect()
+}
+
+/// Without a taint, the next steps of an undo revert all that [`Stage::Reserve`] does.
+pub(super) fn undo_of_reserve(relocation: &Relocation) -> Undo {
+    if relocation.taints() {
+        undo_by(Stage::Unreserve, relocation)
+    } else {
+        Undo::not_needed("no node is tainted")
+    }
 }

@@ -70,7 +70,7 @@ pub(super) fn objections(
         member
             .volumes
             .iter()
-            .flat_map(|volume| claims::objections(situation, member, volume, to)),
+            .flat_map(|volume| claims::objections(situation, member, volume)),
     );
     if move_kind.is_rebuild {
         objections.extend(rebuild::objections(situation, member));

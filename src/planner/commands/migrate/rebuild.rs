@@ -208,16 +208,18 @@ pub(super) fn plan_rebuild(
     }
 
     prepare.extend(create_volumes(relocation));
-    prepare.extend(fill.before.clone());
-    if let Some(clone) = &fill.clone {
-        prepare.extend(helper::steps(
-            pod,
-            &relocation.container,
-            HelperVolumes::Replacements,
-            Some(target.name()),
-            clone,
-        ));
+    let in_helper_pod = |task| {
+        let node = (!relocation.is_on_network).then(|| target.name());
+        let volumes = HelperVolumes::Replacements;
+        helper::steps(pod, &relocation.container, volumes, node, task)
+    };
+    // The scheduler places the helper pod then, so no other node may have the volumes attached.
+    if relocation.is_on_network && fill.clone.is_some() {
+        prepare.push(helper::delete_placeholder_step(pod));
     }
+    prepare.extend(fill.rehearsal.iter().flat_map(in_helper_pod));
+    prepare.extend(fill.before.clone());
+    prepare.extend(fill.clone.iter().flat_map(in_helper_pod));
 
     let mut work = if member.is_absent {
         replace_absent(situation, relocation)
@@ -508,7 +510,7 @@ fn summary(member: &MemberVolumes<'_>, node: Option<&NodeName>, is_cloned: bool)
 
 /// Reserves the target node for the member, once it has `stopped`.
 fn reserve_step(situation: &Situation<'_>, relocation: &Relocation, stopped: MemberIs) -> Step {
-    let undo = undo_by(Stage::Unreserve, relocation);
+    let undo = super::copy::undo_of_reserve(relocation);
     let timeout = situation.pod_stop_seconds();
     let requires = vec![
         Check::Member(relocation.member.clone(), stopped),
@@ -590,7 +592,7 @@ fn retained_note(situation: &Situation<'_>, relocation: &Relocation, is_final: b
         .collect();
     if volumes.is_empty() {
         return text!(
-            "the old PV of {} was deleted; if its disk still exists, it is not changed",
+            "the old PV of {} was deleted, or another member has it; its disk is not changed",
             relocation.member
         );
     }

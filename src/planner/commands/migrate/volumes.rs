@@ -97,8 +97,13 @@ impl<'a> MemberVolumes<'a> {
                 volume.is_replaced = change.is_some()
                     || (is_rebuild && node.is_ready())
                     || (volume.is_replaced && !member.stays);
+                // A copy keeps its class. An empty volume is like that of a new member.
+                let is_provisionable = has_class(situation.snapshot, volume.class.as_ref());
+                let of_template = template_class(situation, volume.template)
+                    .filter(|_| request.strategy == Strategy::Rebuild || !is_provisionable);
                 volume.class = change
                     .and_then(|change| change.class.clone())
+                    .or(of_template.filter(|_| volume.is_replaced))
                     .or(volume.class.take());
             }
             member
@@ -155,6 +160,12 @@ impl<'a> MemberVolumes<'a> {
             || self
                 .copied()
                 .any(|volume| volume.pinned_to.is_none() || volume.class != volume.claim.class)
+    }
+
+    /// Whether none of its volumes is on a node, and the new ones are of the same classes.
+    pub(super) fn stays_on_network(&self) -> bool {
+        let mut volumes = self.volumes.iter();
+        volumes.all(|own| own.volume.is_on_network() && own.class == own.claim.class)
     }
 
     /// Finds a member with its node. The volumes that are pinned to that node are replaced.
@@ -319,11 +330,32 @@ impl<'a> MemberVolumes<'a> {
     }
 }
 
-/// Describes the deleted PV of a `Lost` PVC; `None` for any other PVC. It has no uid, so no step
-/// takes a later PV of that name for it.
+fn has_class(snapshot: &Snapshot, name: Option<&String>) -> bool {
+    let mut classes = snapshot.classes.iter();
+    classes.any(|class| Some(&class.meta.name) == name)
+}
+
+/// The StorageClass that a PVC from a volumeClaimTemplate gets, if that exists.
+fn template_class(situation: &Situation<'_>, template: &str) -> Option<String> {
+    let mut templates = situation.workload.claim_templates.iter();
+    let named = &templates.find(|one| one.name == template)?.class;
+    let class = situation
+        .snapshot
+        .classes
+        .iter()
+        .find(|class| match named {
+            Some(name) => class.meta.name == *name,
+            None => class.is_default(),
+        })?;
+    Some(class.meta.name.clone())
+}
+
+/// Describes the PV of a `Lost` PVC that was deleted, or that an exchange has given to another
+/// member; `None` for any other PVC. It has no uid, so no step takes a PV of that name for it.
 fn stand_in(snapshot: &Snapshot, claim: &Claim) -> Option<Volume> {
     let name = claim.volume.as_ref()?;
-    if claim.phase != "Lost" || snapshot.volumes.iter().any(|volume| volume.name() == *name) {
+    let is_own = |volume: &Volume| volume.name() == *name && !snapshot.is_given_away(claim);
+    if claim.phase != "Lost" || snapshot.volumes.iter().any(is_own) {
         return None;
     }
     let class = snapshot

@@ -2,9 +2,10 @@
 //! candidate, which gets those of the primary.
 //!
 //! This method is chosen wherever a role or a route could not follow another member. No template
-//! and no Service changes, so no later `helm upgrade` or `kubectl apply` can revert it.
+//! and no Service changes, so a later `helm upgrade` or `kubectl apply` of those does not revert
+//! it. A manifest of a PV or a PVC may name the old binding: the preflight looks for that.
 
-use std::slice;
+use std::{mem, slice};
 
 use super::parts::{PlanParts, ask_engine};
 use super::phases::{self, Promoted, only_primaries};
@@ -213,7 +214,7 @@ impl<'a> Exchange<'a> {
             Some(&primary.pod),
             &candidate.pod,
         );
-        let start = Start {
+        let mut start = Start {
             is_reached: endpoints_restored(situation, from),
             ..start(parts, &details.takeover)
         };
@@ -266,6 +267,13 @@ impl<'a> Exchange<'a> {
         }
         attach.steps.extend(clients.write_test(planning, primary));
 
+        // The probe of the primary may take minutes, and the candidate has no volumes until then.
+        let mut afterwards = vec![rebind, release];
+        if downtime.route.is_ok() {
+            start.until_probed = mem::take(&mut afterwards);
+        }
+        afterwards.push(attach);
+
         let work = Work {
             rules: unpromoted,
             requires: phases::is_still_safe(to),
@@ -273,7 +281,7 @@ impl<'a> Exchange<'a> {
             stop: vec![stop_writes, stop_primary],
             while_down: vec![next_pod, promote, take_over],
             start: Some(start),
-            afterwards: vec![rebind, release, attach],
+            afterwards,
             ..Work::default()
         };
         Ok(downtime.plan(Draft::new(plan), work))

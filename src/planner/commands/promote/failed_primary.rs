@@ -300,9 +300,26 @@ pub(super) fn unreachable_replicas(situation: &Situation<'_>, failed: &PodName) 
         .collect()
 }
 
+/// Whether an exchange has stopped a member for good, and has started the primary with its data.
+/// It has no volume then, or is held with the older data of the primary.
+fn is_left_by_exchange(situation: &Situation<'_>, member: &PodName, primary: &PodName) -> bool {
+    let snapshot = situation.snapshot;
+    let set = situation.set_of(member.as_str());
+    let is_held_down = |name| situation.pod(name).is_some_and(Pod::is_held_down);
+    let awaits_release = is_held_down(member) && !is_held_down(primary);
+    snapshot.own_claims(set, member).iter().any(|(_, name)| {
+        snapshot.claims.iter().any(|claim| {
+            claim.meta.namespace == set.meta.namespace
+                && claim.meta.name == *name
+                && (snapshot.is_given_away(claim) || (claim.is_exchanged && awaits_release))
+        })
+    })
+}
+
 /// Refuses a failover without some replicas, unless the user accepts that.
 pub(super) fn check_unreachable(situation: &Situation<'_>, failed: &PodName) -> Option<Objection> {
-    let replicas = unreachable_replicas(situation, failed);
+    let mut replicas = unreachable_replicas(situation, failed);
+    replicas.retain(|replica| !is_left_by_exchange(situation, replica, failed));
     if replicas.is_empty() {
         return None;
     }

@@ -249,11 +249,12 @@ pub(super) fn rejoin(
     match how {
         Some(Rejoin::PrepareVolumes(task)) => {
             let volumes = HelperVolumes::Fenced(failed.volumes.clone());
+            let is_on_network = situation.is_on_network(&failed.pod);
             let [mut run, delete] = helper::steps(
                 &failed.pod,
                 &failed.container,
                 volumes,
-                failed.node.clone(),
+                failed.node.clone().filter(|_| !is_on_network),
                 task,
             );
             run.requires = Vec::from_iter(stopped);

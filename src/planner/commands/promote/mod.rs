@@ -34,6 +34,7 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 
+pub(in crate::planner) use self::candidates::objections_to_switchover;
 pub use self::candidates::{Candidate, candidates, no_replica};
 pub use self::loss::measure_data_loss;
 pub use self::method::{Choice, Method, choose_method};

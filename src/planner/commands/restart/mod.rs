@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 
-use super::promote::{Promote, candidates};
+use super::promote::{Promote, candidates, objections_to_switchover};
 use crate::analyze::facts::{PodState, Row};
 use crate::model::{
     Accepted, Objection, ObjectionKind, Overrides, PodManagement, PodName, Resource, Role, Rule,
@@ -607,10 +607,16 @@ fn switchover(
     });
 
     let best = found.into_iter().next()?;
-    Some(if best.is_eligible() {
+    if !best.is_eligible() {
+        return Some(Err(best.objections));
+    }
+    let mut refused = objections_to_switchover(&own, &best.row.pod, &restart.switchover(&row.pod));
+    // The earlier actions of the restart end these.
+    refused.retain(|objection| ![Rule::Rollout, Rule::FreeSpace].contains(&objection.rule));
+    Some(if refused.is_empty() {
         Ok(Some(best.row.pod))
     } else {
-        Err(best.objections)
+        Err(refused)
     })
 }
 

@@ -84,6 +84,7 @@ pub fn scale_up(
             .filter(|orphan| orphan.ordinal == ordinal)
             .collect();
         let member = AdditionRequest {
+            container: situation.server_container().unwrap_or_default(),
             workload: set,
             name: pod.clone(),
             added_before: from - set.replicas,

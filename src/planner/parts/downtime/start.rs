@@ -34,6 +34,8 @@ pub(crate) struct Start {
     pub(crate) is_intact: Vec<Check>,
     /// The steps without which it would not accept writes.
     pub(crate) enable_writes: Vec<Step>,
+    /// Work that need not wait for the readiness probe, once an early route has resumed writes.
+    pub(crate) until_probed: Vec<Phase>,
     /// The checks that its new pod is ready. They imply `is_new`.
     pub(crate) is_ready: Vec<Check>,
     /// The checks that the Services have that pod.
@@ -50,6 +52,7 @@ impl Start {
             is_new: Vec::new(),
             is_intact: Vec::new(),
             enable_writes: Vec::new(),
+            until_probed: Vec::new(),
             is_ready,
             is_reached: Vec::new(),
             has_rejoined: Vec::new(),
@@ -127,6 +130,7 @@ impl Downtime<'_> {
                 let description = format!("wait for {member} to be ready");
                 let wait = Step::wait(description, mem::take(&mut is_ready), close.timeout);
                 stages.push(DowntimeStage::EarlyRoute, down.with([open]));
+                stages.draft.extend(mem::take(&mut start.until_probed));
                 stages.push(DowntimeStage::EarlyRoute, serving.with([close, wait]));
             }
             Err(why) => stages.omit(DowntimeStage::EarlyRoute, *why),

@@ -3,11 +3,11 @@
 use super::judge_deleted;
 use crate::analyze::{is_kubelet_silent, start_failure};
 use crate::model::{
-    FENCE_FINALIZER, HELPER_LABEL, HOLD_FINALIZER, Known, NodeName, Outcome, Phase, Pod, PodName,
-    Resource, Snapshot, Verdict,
+    ContainerName, FENCE_FINALIZER, HELPER_LABEL, HOLD_FINALIZER, Known, NodeName, Outcome, Phase,
+    Pod, PodName, Resource, Snapshot, Verdict,
 };
 use crate::phrase::Quote;
-use crate::plan::{HelperIs, ObjectRef, Plan, PodIs, RequiredReads, RunId};
+use crate::plan::{Effect, HelperIs, ObjectRef, Plan, PodIs, RequiredReads};
 use crate::planner::Situation;
 use crate::planner::parts::rejoined::is_ready;
 
@@ -102,7 +102,7 @@ pub(super) fn judge_helper(
     is: &HelperIs,
 ) -> Verdict {
     match is {
-        HelperIs::Successful => helper_pod_succeeded(situation, name, &plan.id),
+        HelperIs::Successful => helper_pod_succeeded(situation, name, plan),
         HelperIs::Deleted => judge_deleted(helper_pod(situation, name), |_| {
             Verdict::not_yet(format!("helper pod {name} still exists"))
         }),
@@ -452,8 +452,8 @@ fn helper_pod<'a>(situation: &Situation<'a>, name: &str) -> Known<Option<&'a Pod
 }
 
 /// The result of the helper pod of a run, with the last line of its termination message.
-fn helper_pod_succeeded(situation: &Situation<'_>, name: &str, run: &RunId) -> Verdict {
-    let created_by_run = |pod: &&Pod| pod.meta.labels.get(HELPER_LABEL) == Some(&run.0);
+fn helper_pod_succeeded(situation: &Situation<'_>, name: &str, plan: &Plan) -> Verdict {
+    let created_by_run = |pod: &&Pod| pod.meta.labels.get(HELPER_LABEL) == Some(&plan.id.0);
     let pod = match helper_pod(situation, name).map(|found| found.filter(created_by_run)) {
         Known::Value(Some(pod)) => pod,
         Known::Value(None) => {
@@ -463,28 +463,27 @@ fn helper_pod_succeeded(situation: &Situation<'_>, name: &str, run: &RunId) -> V
         }
         Known::Unknown(why) => return Verdict::unknown(why),
     };
-    let message = pod
-        .container_states
-        .iter()
-        .find_map(|state| match &state.now {
-            Phase::Ended(end) => Some(
-                match Outcome::of_script(end.message.unmarked(), end.message.unmarked()) {
-                    Outcome::Done(why)
-                    | Outcome::Warned(why)
-                    | Outcome::Again(why)
-                    | Outcome::Failed(why)
-                    | Outcome::Unknown(why) => why,
-                },
-            ),
-            Phase::Waiting { .. } | Phase::Running { .. } | Phase::Unknown => None,
-        });
-
-    match pod.phase.as_str() {
-        "Succeeded" => Verdict::Passes,
-        "Failed" => Verdict::broken(format!(
-            "helper pod {name} failed: {}",
-            Quote::from(message.unwrap_or_default())
-        )),
-        phase => Verdict::not_yet(format!("helper pod {name} has not finished yet ({phase})")),
+    // Admission may have added a proxy, which keeps the pod running.
+    let is_own = |container: &ContainerName| {
+        plan.steps().any(|step| {
+            matches!(&step.effect, Effect::RunHelperPod(helper) if helper.container == *container)
+        })
+    };
+    let mut states = pod.container_states.iter();
+    let own = states.find(|state| !state.init && is_own(&state.name));
+    let failed = |why: Quote| Verdict::broken(format!("helper pod {name} failed: {why}"));
+    match (own.map(|state| &state.now), pod.phase.as_str()) {
+        (Some(Phase::Ended(end)), _) if end.exit_code != 0 => {
+            let message = end.message.unmarked();
+            let (Outcome::Done(why)
+            | Outcome::Warned(why)
+            | Outcome::Again(why)
+            | Outcome::Failed(why)
+            | Outcome::Unknown(why)) = Outcome::of_script(message, message);
+            failed(Quote::from(why))
+        }
+        (Some(Phase::Ended(_)), _) | (_, "Succeeded") => Verdict::Passes,
+        (_, "Failed") => failed(pod.message.clone()),
+        (_, phase) => Verdict::not_yet(format!("helper pod {name} has not finished yet ({phase})")),
     }
 }

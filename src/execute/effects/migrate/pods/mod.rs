@@ -7,9 +7,10 @@ use serde_json::{Map, Value, json};
 use super::nodes::toleration;
 use crate::analyze::POD_NAME_LABEL;
 use crate::execute::effects::pod_template::{
-    self, COMMON_FIELDS, SCHEDULING_FIELDS, security_context,
+    self, Mesh, Origin, SCHEDULING_FIELDS, security_context,
 };
 use crate::execute::effects::{elements, pick};
+use crate::model::Labels;
 use crate::plan::{Relocation, RunId};
 use crate::wire::parse_bytes;
 
@@ -95,25 +96,19 @@ impl Relabelling {
 
 /// Everything that the copy pods are made from.
 pub(super) struct Blueprint<'a> {
-    /// The StatefulSet as the server returns it.
-    pub(super) set: &'a Value,
-    /// The pod of the member. Unlike the template it has passed admission, which adds sidecars and
-    /// default resources, may assign the user, and may forbid host ports.
-    pub(super) member: Option<&'a Value>,
+    pub(super) origin: Origin<'a>,
     pub(super) relocation: &'a Relocation,
     pub(super) run: &'a RunId,
     pub(super) relabelling: Relabelling,
 }
 
 impl Blueprint<'_> {
-    /// Makes the manifest of one of the two pods, without labels.
-    pub(super) fn manifest(&self, side: Side) -> Result<Value, String> {
-        let Self {
-            set, relocation, ..
-        } = self;
-        let template = &set["spec"]["template"]["spec"];
+    /// Makes the manifest of one of the two pods.
+    pub(super) fn manifest(&self, side: Side, labels: &Labels) -> Result<Value, String> {
+        let relocation = self.relocation;
+        let template = self.origin.template();
         let database = pod_template::container(template, relocation.container.as_str())?;
-        let member = self.member_spec();
+        let member = self.origin.spec();
         let admitted = pod_template::container(member, relocation.container.as_str())?;
         let (mut pod_context, context) = security_contexts(member, admitted, side);
         if let Relabelling::ToLevel(level) = &self.relabelling {
@@ -133,49 +128,25 @@ impl Blueprint<'_> {
             "securityContext": context,
         });
 
-        let mut spec = match side {
+        let spec = match side {
             Side::Reader => self.reader_spec(idle)?,
             Side::Writer => self.writer_spec(&idle)?,
         };
         let (volumes, mounts) = self.volumes(side);
-        spec.extend(pick(template, COMMON_FIELDS));
         let mut spec = Value::Object(spec);
         spec["securityContext"] = pod_context;
         spec["containers"][0]["volumeMounts"] = json!(mounts);
         spec["volumes"] = json!(volumes);
-        spec["restartPolicy"] = json!("Never");
-        spec["automountServiceAccountToken"] = json!(false);
         spec["enableServiceLinks"] = json!(false);
         spec["terminationGracePeriodSeconds"] = json!(1);
-
-        let mut annotations = pod_template::autoscaler_annotations();
-        annotations["linkerd.io/inject"] = json!("disabled");
-        annotations["sidecar.istio.io/inject"] = json!("false");
-
-        Ok(json!({
-            "apiVersion": "v1",
-            "kind": "Pod",
-            "metadata": {
-                "name": side.pod(relocation),
-                "annotations": annotations,
-                "ownerReferences": [{
-                    "apiVersion": "apps/v1", "kind": "StatefulSet",
-                    "name": set.pointer("/metadata/name"), "uid": set.pointer("/metadata/uid"),
-                }],
-            },
-            "spec": spec,
-        }))
-    }
-
-    /// The specification with the resources and the user of the member.
-    fn member_spec(&self) -> &Value {
-        &self.member.unwrap_or(&self.set["spec"]["template"])["spec"]
+        let name = side.pod(relocation);
+        Ok(self.origin.pod(&name, spec, labels, Mesh::Outside))
     }
 
     /// The requests and limits of the database container, which its namespace has admitted.
     pub(super) fn member_resources(&self) -> Result<Value, String> {
         let database =
-            pod_template::container(self.member_spec(), self.relocation.container.as_str())?;
+            pod_template::container(self.origin.spec(), self.relocation.container.as_str())?;
         Ok(json!(pick(&database["resources"], &["requests", "limits"])))
     }
 
@@ -209,7 +180,7 @@ impl Blueprint<'_> {
     /// the member. The limits of the member are known to satisfy quotas and `LimitRanges`.
     fn reader_spec(&self, mut container: Value) -> Result<Map<String, Value>, String> {
         let database =
-            pod_template::container(self.member_spec(), self.relocation.container.as_str())?;
+            pod_template::container(self.origin.spec(), self.relocation.container.as_str())?;
         let mut limits = pick(&database["resources"]["limits"], &["cpu"]);
 
         // The index needs 16 bytes for 128 KiB, in up to four copies; a million files need 500 MB.
@@ -244,8 +215,8 @@ impl Blueprint<'_> {
     /// The writer has the scheduling rules of the member, and an idle container for each of its
     /// containers that needs resources or ports.
     fn writer_spec(&self, idle: &Value) -> Result<Map<String, Value>, String> {
-        let member = self.member_spec();
-        let mut spec = pick(&self.set["spec"]["template"]["spec"], SCHEDULING_FIELDS);
+        let member = self.origin.spec();
+        let mut spec = pick(self.origin.template(), SCHEDULING_FIELDS);
         spec.extend(pick(member, &["resources"]));
         let tolerations = spec.entry("tolerations").or_insert_with(|| json!([]));
         *tolerations = elements(tolerations)
@@ -265,8 +236,9 @@ impl Blueprint<'_> {
         }
 
         let stand_in = |original: &Value| {
-            let ports = elements(&original["ports"])
-                .filter(|port| self.member.is_some() && port["hostPort"].as_u64() > Some(0));
+            let ports = elements(&original["ports"]).filter(|port| {
+                self.origin.admitted.is_some() && port["hostPort"].as_u64() > Some(0)
+            });
             let mut container = idle.clone();
             container["name"] = original["name"].clone();
             container["resources"] = json!(pick(&original["resources"], &["requests", "limits"]));

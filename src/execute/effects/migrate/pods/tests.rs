@@ -13,6 +13,7 @@ fn relocation() -> Relocation {
     };
     Relocation {
         is_unpinned: false,
+        is_on_network: false,
         sources: Vec::new(),
         may_have_diverged: false,
         was_fenced: false,
@@ -51,13 +52,15 @@ fn build_for_pod(
         &json!({"metadata": {"name": "db", "uid": "u"}, "spec": {"template": {"spec": template}}});
     let run = &RunId("20261121-093015-001".to_owned());
     Blueprint {
-        set,
-        member,
+        origin: Origin {
+            set,
+            admitted: member,
+        },
         relocation: &relocation(),
         run,
         relabelling,
     }
-    .manifest(side)
+    .manifest(side, &Labels::new())
     .expect("a pod")
 }
 
@@ -190,7 +193,7 @@ fn the_writer_has_the_scheduling_rules_of_the_member_and_one_possible_node() {
     );
     assert_eq!(
         spec["volumes"][0]["persistentVolumeClaim"]["claimName"],
-        "kubectl-stateful-data-db-2"
+        relocation().claims[0].copy_claim_name()
     );
     assert!(
         spec.get("nodeName").is_none(),

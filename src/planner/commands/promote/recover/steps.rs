@@ -1,5 +1,6 @@
 //! The steps of the two runs of a recovery.
 
+use super::positions::recorded;
 use super::{Position, Source};
 use crate::engine::{
     DataPlace, EMPTY, HelperTask, MemberServer, Rebuild, Recovering, Recovery, Start, Survivor,
@@ -31,16 +32,10 @@ pub(super) fn read(
         .collect();
     let mut steps = stop(situation, &unread);
     for member in &unread {
-        let reader = recovery.reader(member, &data_place(situation, member)?)?;
-        let [mut run, delete] = helper_steps(situation, member, &reader);
+        let [mut run, delete] = reader_steps(situation, recovery, member)?;
         if let Effect::RunHelperPod(helper) = &mut run.effect {
             helper.records_position = true;
         }
-        run.undo = Undo::by(
-            delete.effect.clone(),
-            AppliedWhen::Idempotent,
-            delete.ensures.clone(),
-        );
         steps.extend([run, delete]);
     }
 
@@ -48,6 +43,22 @@ pub(super) fn read(
         first.requires.push(Recovering::NobodyServes.check(member));
     }
     Ok([Phase::of(steps)])
+}
+
+/// The helper pod that reads the position of a fenced member, and changes none of its data.
+fn reader_steps(
+    situation: &Situation<'_>,
+    recovery: &dyn Recovery,
+    member: &PodName,
+) -> Result<[Step; 2], Objection> {
+    let reader = recovery.reader(member, &data_place(situation, member)?)?;
+    let [mut run, delete] = helper_steps(situation, member, &reader);
+    run.undo = Undo::by(
+        delete.effect.clone(),
+        AppliedWhen::Idempotent,
+        delete.ensures.clone(),
+    );
+    Ok([run, delete])
 }
 
 /// Adds the steps of the recovery from `newest` to a plan.
@@ -202,12 +213,19 @@ pub(super) fn recover(
         .map(left_out)
         .collect();
 
+    // The reader is the rehearsal of the helper pod that changes the data: it starts in the same
+    // way. If that fails, the members may still heal by themselves, so all fences are lifted.
+    let mut reversible = stop(situation, &stopped);
+    if start.prepare.is_some() && newest.is_running() {
+        reversible.extend(reader_steps(situation, recovery, &newest.member)?);
+    }
+    reversible.push(point_of_no_return(situation, &name, &stopped));
+
     Ok(plan.with_phases([
-        Phase::of(
-            stop(situation, &stopped)
-                .into_iter()
-                .chain([point_of_no_return(situation, &name, &stopped)]),
-        ),
+        Phase {
+            on_failure: OnFailure::RollBack,
+            ..Phase::of(reversible)
+        },
         Phase::of(begin),
         Phase {
             on_failure: OnFailure::Conclude,
@@ -308,8 +326,10 @@ fn is_up(situation: &Situation<'_>, member: &PodName) -> bool {
 
 /// Fences all these members first, so that none starts again while another one stops.
 fn stop(situation: &Situation<'_>, members: &[&PodName]) -> Vec<Step> {
+    // The fences of the first run become those of the second, so that one undo lifts them all.
     let needs_fence = |member: &&&PodName| {
-        !situation.is_fenced(member) && !situation.bound_volumes(member).is_empty()
+        let is_own = !situation.is_fenced(member) || recorded(situation, member).is_some();
+        is_own && !situation.bound_volumes(member).is_empty()
     };
     let fences = members
         .iter()
@@ -452,7 +472,9 @@ fn helper_steps(situation: &Situation<'_>, member: &PodName, work: &HelperTask) 
         member,
         &situation.container_of(member),
         HelperVolumes::Fenced(situation.bound_volumes(member)),
-        situation.pinned_node_of(member),
+        situation
+            .pinned_node_of(member)
+            .filter(|_| !situation.is_on_network(member)),
         work,
     );
     run.requires
