@@ -209,7 +209,10 @@ impl Checker<'_> {
             Call::Read(..)
             | Call::Exec { .. }
             | Call::Line(_)
-            | Call::Plugin(_, Request::Resume(_) | Request::Undo(_) | Request::EndPause(_)) => {
+            | Call::Plugin(
+                _,
+                Request::Resume(_) | Request::Undo(_) | Request::Abandon(_) | Request::EndPause(_),
+            ) => {
                 return None;
             }
             Call::Plugin(_, Request::Failover(_)) if !self.is_failover_blocked => return None,

@@ -205,6 +205,7 @@ impl Checker<'_> {
             // neither.
             Request::Resume(_)
             | Request::Undo(_)
+            | Request::Abandon(_)
             | Request::EndPause(_)
             | Request::ResizeMemory { .. } => Some(Vec::new()),
             // A cleanup is not urgent: its command tells the user to wait.

@@ -137,6 +137,11 @@ pub(super) fn with_recovery_hints(
         return failure.hint(undo);
     }
 
+    if let Some(node) = state.awaited_node() {
+        let failure = failure.hint(text!("once node/{node} is back, {}", resume));
+        return failure.hint(abandon_hint(workload, location));
+    }
+
     let failure = failure.hint(resume);
     // Neither an undo nor a run past its point of no return can be undone.
     if run.is_closed() || run.irreversible_reason().is_some() {

@@ -1,7 +1,7 @@
 //! `promote`: makes another member the primary, by switchover or failover.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::mem::discriminant;
 use std::time::Duration;
 
@@ -150,6 +150,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
             .transpose()?,
         last_promoted: runs.last_promoted().cloned(),
         last_fencing: runs.last_fencing(),
+        fenced_for_reading: runs.fenced_for_reading(),
         abandoned: runs.abandoned_promotion().cloned(),
         ..args.request()
     };
@@ -213,6 +214,7 @@ impl Args {
             expected: None,
             last_promoted: None,
             last_fencing: BTreeMap::new(),
+            fenced_for_reading: BTreeSet::new(),
             abandoned: None,
             is_unattended,
             overrides: self.allow.overrides(),
@@ -404,14 +406,15 @@ impl PromoteCommand<'_> {
     async fn recover(&self, workload: WorkloadRef, recovery: &Method<'_>) -> Result<(), Failure> {
         let change = self.change;
         let ui = &change.context.ui;
-        let goal = RefCell::new(None);
+        let request = RefCell::new(self.request.clone());
+        let last_plan = RefCell::new(None);
         let shown = RefCell::new(String::new());
         let build_plan = async || {
             let snapshot = self.read().await?;
             let situation = self.input.situation(&snapshot, self.criteria)?;
             let now = (change.context.now)();
-            let plan = recovery.plan(&situation, self.request, run_id(now), now);
-            goal.replace(plan.as_ref().ok().map(|plan| plan.goal.clone()));
+            let plan = recovery.plan(&situation, &request.borrow(), run_id(now), now);
+            last_plan.replace(plan.as_ref().ok().cloned());
 
             // The plan is made several times, but the positions are shown only when they change.
             let newest = if let Ok(Plan {
@@ -434,9 +437,12 @@ impl PromoteCommand<'_> {
         change
             .plan_and_run(workload.clone(), &self.request.overrides, &build_plan)
             .await?;
-        if !change.applies_changes() || goal.take() != Some(Goal::ReadPositions) {
+        let has_read = |plan: &Plan| change.applies_changes() && plan.goal == Goal::ReadPositions;
+        let Some(reading) = last_plan.take().filter(has_read) else {
             return Ok(());
-        }
+        };
+        let fenced = reading.fences().map(|(_, member)| member.clone());
+        request.borrow_mut().fenced_for_reading.extend(fenced);
         ui.print_stderr("\n");
         let undo = kubectl(
             "stateful undo {} -n {}",

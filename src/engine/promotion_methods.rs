@@ -137,6 +137,8 @@ pub struct ExchangeDetails {
     /// Why an undo must not simply start the primary again once its pod is deleted.
     pub restart_risk: Option<String>,
     pub takeover: Takeover,
+    /// What the promotion leaves behind if the primary returns to its own volumes.
+    pub way_back_note: Option<String>,
     /// The steps that attach the candidate, once it has the volumes of the old primary.
     pub demote: Vec<Step>,
 }

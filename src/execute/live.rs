@@ -511,6 +511,10 @@ impl<'a> LiveCluster<'a> {
             .namespaced::<core::PersistentVolumeClaim>(&plan.workload.namespace);
         for planned in &rebinding.claims {
             let claim = claims.get(&planned.name).await?;
+            // The controller creates a deleted PVC again, together with the pod.
+            if claim.volume_name() != planned.to.name {
+                return Ok(None);
+            }
             is_first |= pod.metadata.creation_timestamp <= claim.metadata.creation_timestamp;
         }
         if !is_first || !planner::has_node_of_its_own(&self.read_placement().await?, rebinding) {

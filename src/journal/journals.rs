@@ -607,6 +607,7 @@ impl Journals<'_> {
             members: set.map(|set| goal.members(set)).unwrap_or_default(),
             debugged: run.plan.debug_target().map(|target| target.member.clone()),
             not_started: run.member_not_started().cloned(),
+            awaited_node: in_effect.awaited_node(),
             may_resume: matches!(run.plan.goal, Goal::Adopt { .. } | Goal::Exchange { .. })
                 && run.status() == RunStatus::Open
                 && run.on_interruption() == OnInterruption::RollBack,
@@ -659,6 +660,7 @@ impl Journals<'_> {
             members: Vec::new(),
             debugged: None,
             not_started: None,
+            awaited_node: None,
             may_resume: false,
             moves_primary: false,
             write_pause: None,

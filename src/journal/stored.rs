@@ -11,7 +11,7 @@ use super::{
 };
 use crate::cluster::{Cluster, ClusterError, Stored};
 use crate::model::{Namespace, PodName, Uid, is_name};
-use crate::plan::{Goal, Run, RunStatus, Unreadable, WorkloadRef};
+use crate::plan::{Goal, Progress, Run, RunStatus, Unreadable, WorkloadRef};
 
 /// The most steps or phases of a foreign run. The work to analyse a run grows with their square.
 const MAX_STEPS: usize = 2000;
@@ -73,6 +73,25 @@ impl StoredRuns {
             }
         }
         newest
+    }
+
+    /// The members that were last fenced only to read their positions. Any other fence may keep a
+    /// second cluster from starting.
+    pub fn fenced_for_reading(&self) -> BTreeSet<PodName> {
+        let mut members = BTreeSet::new();
+        for run in self.readable() {
+            for (step, member) in run.plan.fences() {
+                if run.progress(step) == Progress::Waiting {
+                    continue;
+                }
+                if run.plan.goal == Goal::ReadPositions {
+                    members.insert(member.clone());
+                } else {
+                    members.remove(member);
+                }
+            }
+        }
+        members
     }
 
     fn promotions(&self) -> impl DoubleEndedIterator<Item = &Run> {

@@ -129,6 +129,8 @@ pub enum Request {
     },
     Resume(WorkloadName),
     Undo(WorkloadName),
+    /// Ends a run without its remaining steps.
+    Abandon(WorkloadName),
     /// Resumes or undoes a run from any machine, without waiting for its lock to expire.
     EndPause(WritePause),
 }
@@ -341,7 +343,7 @@ impl Request {
             Self::Rollout { .. } | Self::FreezeRollout(_) => "rollout",
             Self::Debug { .. } => "debug",
             Self::Resume(_) => "resume",
-            Self::Undo(_) => "undo",
+            Self::Undo(_) | Self::Abandon(_) => "undo",
             Self::EndPause(pause) => pause.way_out.subcommand(),
         }
     }
@@ -419,6 +421,7 @@ impl Request {
             }
             Self::Resume(set) => command("resume {}", &[set]),
             Self::Undo(set) => command("undo {}", &[set]),
+            Self::Abandon(set) => command("undo --abandon {}", &[set]),
             Self::EndPause(pause) => {
                 let mut arguments = command(
                     "{} {} --run {} --take-over",
@@ -463,6 +466,7 @@ impl Request {
             Self::Debug { pod, .. } => format!("stop {pod}, and repair its files"),
             Self::Resume(_) => "complete the run".to_owned(),
             Self::Undo(_) => "revert the run".to_owned(),
+            Self::Abandon(_) => "end the run".to_owned(),
             Self::EndPause(_) => "end the pause of writes".to_owned(),
         }
     }

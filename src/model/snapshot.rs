@@ -503,6 +503,8 @@ pub struct UnfinishedRun {
     pub debugged: Option<PodName>,
     /// The member at whose start it has stopped. `debug` may repair that one.
     pub not_started: Option<PodName>,
+    /// The failed node without which it cannot continue, if it may be abandoned instead.
+    pub awaited_node: Option<super::NodeName>,
     /// Whether `resume` is an alternative to the undo that it needs.
     pub may_resume: bool,
     /// Whether it changes the primary.

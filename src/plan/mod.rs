@@ -438,6 +438,9 @@ pub struct Plan {
     /// The notes that matter only after the run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub cleanup_notes: Vec<Text>,
+    /// The notes of the way back from an exchange that has promoted its candidate.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub way_back_notes: Vec<Text>,
     /// Notes that apply only until the run has finished.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub interim_notes: Vec<Text>,
@@ -569,6 +572,16 @@ impl Plan {
         self.steps().any(|step| step.effect.deletes_pod(member))
     }
 
+    /// The members that it fences, each with the index of that step.
+    pub fn fences(&self) -> impl Iterator<Item = (usize, &PodName)> {
+        self.steps().enumerate().filter_map(|(index, step)| {
+            let Effect::Fence { member, fenced, .. } = &step.effect else {
+                return None;
+            };
+            fenced.then_some((index, member))
+        })
+    }
+
     /// Whether it replaces its StatefulSet with one that has another uid.
     pub fn is_recreation(&self) -> bool {
         self.recreation().is_some()
@@ -604,6 +617,7 @@ impl Plan {
             failed_at: None,
             caveats: Vec::new(),
             cleanup_notes: Vec::new(),
+            way_back_notes: Vec::new(),
             interim_notes: Vec::new(),
             unreachable: Vec::new(),
             left_down: Vec::new(),

@@ -68,6 +68,7 @@ impl Plan {
         self.notes.clear();
         self.cleanup_notes = self.leftover_notes();
         self.interim_notes.clear();
+        self.way_back_notes.clear();
         // `resume` and `undo` ask for those of the effects that they may send.
         self.confirmations.clear();
 

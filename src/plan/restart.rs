@@ -26,6 +26,10 @@ pub struct RollingRestart {
     /// their roles applies only to the old template.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub changes_startup: bool,
+    /// Whether the primary restarts without a switchover, because the preflight refuses that and
+    /// the user allows the downtime.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_in_place: bool,
     /// The member that was promoted last, according to the journals. It matters only while that
     /// member is down.
     #[serde(default, skip_serializing_if = "Option::is_none")]

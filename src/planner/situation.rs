@@ -132,6 +132,7 @@ impl<'a> Situation<'a> {
             failed_at: None,
             caveats: Vec::new(),
             cleanup_notes: Vec::new(),
+            way_back_notes: Vec::new(),
             interim_notes: Vec::new(),
             unreachable: Vec::new(),
             left_down: Vec::new(),

@@ -353,6 +353,7 @@ mod tests {
             failed_at: None,
             caveats: Vec::new(),
             cleanup_notes: Vec::new(),
+            way_back_notes: Vec::new(),
             interim_notes: Vec::new(),
             unreachable: Vec::new(),
             left_down: Vec::new(),

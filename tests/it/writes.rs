@@ -45,6 +45,7 @@ fn plan() -> Plan {
         failed_at: None,
         caveats: Vec::new(),
         cleanup_notes: Vec::new(),
+        way_back_notes: Vec::new(),
         interim_notes: Vec::new(),
         unreachable: Vec::new(),
         left_down: Vec::new(),

@@ -455,6 +455,23 @@ fn a_primary_that_cannot_hand_its_role_over_restarts_with_the_downtime_stated() 
 }
 
 #[test]
+fn a_downtime_replaces_a_switchover_that_a_policy_refuses() {
+    let scene = postgres();
+    scene.deny(|request| request.method == "PATCH" && request.path.contains("/services/"));
+    let restart = ["restart", "db", "--dry-run=server"];
+    let refused = scene.run(&restart).expect_exit(4);
+    assert!(refused.contains("policy.example.com"), "{refused:?}");
+
+    let plan = scene
+        .run(&[&restart[..], &["--allow", "downtime"]].concat())
+        .expect_exit(0);
+    assert!(
+        plan.contains("NO WRITES") && !plan.contains("switch over from"),
+        "{plan:?}"
+    );
+}
+
+#[test]
 fn a_downtime_overrides_no_backup_of_the_primary() {
     let scene = postgres_with(|pod, server| {
         if pod == "db-0" {

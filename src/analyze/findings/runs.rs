@@ -190,7 +190,22 @@ pub(crate) fn find(
         };
         findings.push(match run.state {
             RunState::Running => finding(Severity::Note, Code::UnfinishedRun, "is being changed"),
-            RunState::NeedsResume => stopped(Request::Resume(set())),
+            RunState::NeedsResume => match &run.awaited_node {
+                None => stopped(Request::Resume(set())),
+                Some(node) => finding(
+                    Severity::Warning,
+                    Code::UnfinishedRun,
+                    "has an unfinished run",
+                )
+                .why(format!(
+                    "it blocks other changes, and `resume` needs node/{node}; changes still \
+                         in effect: {changes}"
+                ))
+                .option(
+                    format!("if {node} does not return, end the run"),
+                    context.plugin(Request::Abandon(set())),
+                ),
+            },
             RunState::NeedsUndo if run.may_resume => stopped(Request::Undo(set())).option(
                 "or complete the run",
                 context.plugin(Request::Resume(set())),

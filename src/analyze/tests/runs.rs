@@ -23,6 +23,7 @@ fn without_db_0(states: &[RunState], role_of_db_1: Role) -> TestCluster {
         write_pause: None,
         debugged: None,
         not_started: None,
+        awaited_node: None,
         yields_to_failover: false,
         state,
     };

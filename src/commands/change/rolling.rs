@@ -15,7 +15,7 @@ use crate::execute::Interrupt;
 use crate::execute::preflight::Remaining;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::Journals;
-use crate::model::{Objection, Overrides, Snapshot, Workload};
+use crate::model::{Objection, Overrides, Rule, Snapshot, Workload};
 use crate::phrase::{self, Text, kubectl, text};
 use crate::plan::{Consent, Plan, RestartKind, Sequence, Timeout, WorkloadRef};
 use crate::planner::{self, Action, Refusal, Restart, Schedule, Situation};
@@ -53,13 +53,17 @@ pub(in crate::commands) struct Rolling<'a> {
 impl Rolling<'_> {
     /// Shows the remaining actions with `findings`, asks for confirmation and runs them.
     pub(in crate::commands) async fn run(
-        self,
+        mut self,
         snapshot: Snapshot,
         findings: Vec<String>,
         journals: &mut Journals<'_>,
         interrupt: &Interrupt,
     ) -> Result<(), Failure> {
         let change = self.change;
+        if self.restart.overrides.allows(Rule::Primary) {
+            self.restart.rolling.is_in_place =
+                Box::pin(self.is_switchover_refused(&snapshot, journals)).await?;
+        }
         let schedule = match self.schedule(&snapshot)? {
             Ok(schedule) => schedule,
             Err(refusal) => {
@@ -130,6 +134,40 @@ impl Rolling<'_> {
                 }
             })?;
         runs.rolling.report_end(&runs.snapshot, started.elapsed())
+    }
+
+    /// Whether a switchover has a candidate, but cannot be planned or does not pass the preflight.
+    async fn is_switchover_refused(
+        &self,
+        snapshot: &Snapshot,
+        journals: &Journals<'_>,
+    ) -> Result<bool, Failure> {
+        if self.restart.rolling.is_in_place {
+            return Ok(true);
+        }
+        let Ok(schedule) = self.schedule(snapshot)? else {
+            return Ok(false);
+        };
+        for action in &schedule.actions {
+            if !matches!(action, Action::Switchover { .. }) {
+                continue;
+            }
+            let checked = async {
+                let plan = self.plan(snapshot, action, false).await?;
+                let runs: Vec<_> = plan.iter().map(Remaining::all).collect();
+                Box::pin(
+                    self.change
+                        .preflight(&runs, &self.restart.overrides, journals),
+                )
+                .await
+            };
+            match checked.await {
+                Err(failure) if failure.kind == FailureKind::Refused => return Ok(true),
+                Err(failure) => return Err(failure),
+                Ok(_) => {}
+            }
+        }
+        Ok(false)
     }
 
     async fn with_all_obstacles(&self, mut refusal: Refusal, snapshot: &Snapshot) -> Failure {

@@ -168,24 +168,9 @@ impl<'a> InEffect<'a> {
         } else {
             plan.exchanged_primary().is_some() && run.has_resumed_writes()
         };
-        let (Some(next), Some(snapshot)) = (remaining.clone().next(), self.snapshot) else {
-            return false;
-        };
-        let mut awaited = Awaited::by_effect(&next.effect);
-        awaited.extend(Awaited::by_checks(
-            &next.ensures,
-            plan,
-            run.steps_done(),
-            snapshot,
-        ));
-        let is_lost = |member: &PodName| self.failed_node_of_member(member).is_some();
-        let is_lost_replica = |need: &Awaited| match need {
-            Awaited::Running(member) => is_lost(&member.as_str().into()),
-            Awaited::Stopped(_) | Awaited::Node(_) => false,
-        };
         has_served_primary
-            && !is_lost(primary)
-            && awaited.iter().any(is_lost_replica)
+            && self.failed_node_of_member(primary).is_none()
+            && self.failed_node_of_next_step().is_some()
             && remaining.all(|step| {
                 matches!(
                     step.effect,
@@ -196,6 +181,26 @@ impl<'a> InEffect<'a> {
                         | Effect::Wait { .. }
                 )
             })
+    }
+
+    /// The failed node at which `resume` would stop again, if the run may be ended instead: writes
+    /// do not depend on it, and it has taken no PVC apart.
+    pub fn awaited_node(&self) -> Option<NodeName> {
+        let may_end = self.paused_writes().is_none() && self.claims_in_replacement().is_empty();
+        self.failed_node_of_next_step().filter(|_| may_end)
+    }
+
+    fn failed_node_of_next_step(&self) -> Option<NodeName> {
+        let (plan, index) = (&self.run.plan, self.run.steps_done());
+        let (next, snapshot) = (plan.step(index)?, self.snapshot?);
+        let mut awaited = Awaited::by_effect(&next.effect);
+        for checks in [&next.requires, &next.ensures] {
+            awaited.extend(Awaited::by_checks(checks, plan, index, snapshot));
+        }
+        awaited.iter().find_map(|need| match need {
+            Awaited::Running(member) => self.failed_node_of_member(&member.as_str().into()),
+            Awaited::Stopped(_) | Awaited::Node(_) => None,
+        })
     }
 
     /// Whether a failover may start, and abandons the run. `is_running` says that a process has its
@@ -275,11 +280,20 @@ impl<'a> InEffect<'a> {
             return true;
         };
         let primary = &rebinding.member;
+        // A later pod is held too while it waits for a node, and may have got one since.
+        let is_proof = |pod: &Pod| pod.is_held_down() && (self.is_planned(pod) || !pod.has_run());
         let has_stayed_down = self.run.progress(step) == Progress::Waiting
-            || self.pod(primary).is_some_and(Pod::is_held_down)
+            || self.pod(primary).is_some_and(is_proof)
             || self.is_held_unscheduled(primary);
         // A PVC with its old volume has never had the new one.
         !has_stayed_down && !self.has_old_volume(rebinding)
+    }
+
+    /// Whether the plan stops this very pod, which is therefore older than the run.
+    fn is_planned(&self, pod: &Pod) -> bool {
+        self.run.plan.steps().any(|step| {
+            matches!(&step.effect, Effect::DeletePod { pod: planned, .. } | Effect::Evict { pod: planned } if planned.uid == pod.meta.uid)
+        })
     }
 
     /// A run holds the new pod of its primary only if it knows that no earlier one has started.

@@ -318,10 +318,11 @@ pub fn way_back(run: &Run, id: RunId, now: Timestamp) -> Option<Plan> {
         "stateful rebuild {} -n {}",
         &[candidate, &run.plan.workload.namespace],
     );
-    let notes = vec![text!(
+    let mut notes = vec![text!(
         "the volume of {candidate} is kept; while {candidate} has it, it stays fenced: run {}",
         rebuild
     )];
+    notes.extend_from_slice(&run.plan.way_back_notes);
     Some(Plan { notes, ..empty }.with_phases([Phase::of(steps)]))
 }
 

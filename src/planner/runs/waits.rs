@@ -11,8 +11,8 @@ use itertools::Itertools;
 use crate::analyze::facts::NodeIndex;
 use crate::analyze::{is_kubelet_silent, start_failure};
 use crate::model::{
-    Change, Claim, Command, Event, Node, NodeName, Phase, Pod, RELOCATION_TAINT, Resource,
-    Snapshot, Uid, Verdict, Volume,
+    Change, Claim, Command, ContainerName, ContainerState, Event, Node, NodeName, Phase, Pod,
+    RELOCATION_TAINT, Resource, Snapshot, Uid, Verdict, Volume,
 };
 use crate::phrase::{Text, kubectl, name_or_quote, text};
 use crate::plan::{
@@ -56,8 +56,10 @@ pub enum Delay {
 /// What one wait has seen so far.
 #[derive(Debug, Default)]
 pub struct Watch {
-    /// The restarts of each pod when it was first seen.
-    restarts: BTreeMap<Uid, u32>,
+    /// The restarts of each container when it was first seen.
+    restarts: BTreeMap<(Uid, ContainerName), u32>,
+    /// The event that reported the obstacle at the previous look.
+    report: Option<Event>,
     /// The time of the wait since which there has been an obstacle.
     obstructed_since: Option<Duration>,
 }
@@ -86,9 +88,17 @@ impl Watch {
         let obstacle = starting
             .iter()
             .find_map(|pod| obstacle_to_start(snapshot, pod));
-        if let Some((why, patience)) = obstacle {
+        if let Some(Obstacle {
+            why,
+            patience,
+            report,
+        }) = obstacle
+        {
             let since = *self.obstructed_since.get_or_insert(waited);
-            return Some(if waited >= since + patience {
+            // An event outlasts its cause. Only its repetition shows that the last attempt failed.
+            let is_current = report.is_none() || report != self.report.as_ref();
+            self.report = report.cloned();
+            return Some(if is_current && waited >= since + patience {
                 Delay::Hopeless(why)
             } else {
                 Delay::Explained(why)
@@ -113,16 +123,60 @@ impl Watch {
     }
 
     fn crash_loop(&mut self, pod: &Pod) -> Option<Text> {
-        let restarts = pod.restarts();
-        let at_first = *self
-            .restarts
-            .entry(pod.meta.uid.clone())
-            .or_insert(restarts);
-        if restarts < at_first + MAX_CRASHES {
-            return None;
+        for container in &pod.container_states {
+            let restarts = container.restarts;
+            let key = (pod.meta.uid.clone(), container.name.clone());
+            let at_first = *self.restarts.entry(key).or_insert(restarts);
+            let runs = matches!(container.now, Phase::Running { .. });
+            if restarts >= at_first + MAX_CRASHES && !runs && is_essential(pod, container) {
+                let why = start_failure(pod).unwrap_or_else(|| format!("{restarts} restarts"));
+                return Some(text!("pod/{} keeps crashing: {why}", pod.meta.name));
+            }
         }
-        let why = start_failure(pod).unwrap_or_else(|| format!("{restarts} restarts"));
-        Some(text!("pod/{} keeps crashing: {why}", pod.meta.name))
+        None
+    }
+}
+
+/// Whether the server cannot get on without this container. An exporter beside it may crash for as
+/// long as the server loads its data.
+fn is_essential(pod: &Pod, container: &ContainerState) -> bool {
+    if container.init {
+        let has_completed = matches!(&container.now, Phase::Ended(end) if end.exit_code == 0);
+        return pod.phase == "Pending" && !has_completed;
+    }
+    let is_claim = |volume: &String| pod.claims.iter().any(|(name, _)| name == volume);
+    let mut with_data = pod
+        .containers
+        .iter()
+        .filter(|spec| spec.mounts.iter().any(|(volume, _)| is_claim(volume)))
+        .peekable();
+    with_data.peek().is_none() || with_data.any(|spec| spec.name == container.name)
+}
+
+/// What keeps a pod from starting.
+struct Obstacle<'s> {
+    why: Text,
+    /// The time after which it counts as permanent.
+    patience: Duration,
+    /// The event that reports it, unless the state of an object shows it.
+    report: Option<&'s Event>,
+}
+
+impl<'s> Obstacle<'s> {
+    fn shown(why: Text, patience: Duration) -> Self {
+        Self {
+            why,
+            patience,
+            report: None,
+        }
+    }
+
+    fn reported(event: &'s Event) -> Self {
+        Self {
+            why: describe(event),
+            patience: LONG_PATIENCE,
+            report: Some(event),
+        }
     }
 }
 
@@ -384,14 +438,16 @@ fn obstacle_to_scheduling(snapshot: &Snapshot, pod: &Pod) -> Option<Text> {
     None
 }
 
-/// What keeps a pod from starting, with the time after which it counts as permanent.
-fn obstacle_to_start(snapshot: &Snapshot, pod: &Pod) -> Option<(Text, Duration)> {
+fn obstacle_to_start<'s>(snapshot: &'s Snapshot, pod: &'s Pod) -> Option<Obstacle<'s>> {
     let name = &pod.meta.name;
     let is_crashing = pod.container_states.iter().any(|container| {
         matches!(&container.now, Phase::Waiting { reason, .. } if reason == "CrashLoopBackOff")
     });
     if let Some(why) = start_failure(pod).filter(|_| !is_crashing) {
-        return Some((text!("pod/{name} cannot start: {why}"), LONG_PATIENCE));
+        return Some(Obstacle::shown(
+            text!("pod/{name} cannot start: {why}"),
+            LONG_PATIENCE,
+        ));
     }
     if pod.phase != "Pending" {
         return None;
@@ -400,16 +456,16 @@ fn obstacle_to_start(snapshot: &Snapshot, pod: &Pod) -> Option<(Text, Duration)>
     for claim in claims_of(snapshot, pod) {
         if claim.phase == "Lost" {
             let why = text!("pod/{name} cannot start: pvc/{} is Lost", claim.meta.name);
-            return Some((why, SHORT_PATIENCE));
+            return Some(Obstacle::shown(why, SHORT_PATIENCE));
         }
         if claim.phase == "Pending"
             && let Some(failure) = lasting_failure(snapshot, &claim.meta.uid, "ProvisioningFailed")
         {
-            return Some((describe(failure), LONG_PATIENCE));
+            return Some(Obstacle::reported(failure));
         }
     }
     if pod.node.is_none() {
-        return Some((closed_node(snapshot, pod)?, SHORT_PATIENCE));
+        return Some(Obstacle::shown(closed_node(snapshot, pod)?, SHORT_PATIENCE));
     }
 
     // The event stays when the volume is mounted, and the pod may then pull its image for long.
@@ -417,7 +473,7 @@ fn obstacle_to_start(snapshot: &Snapshot, pod: &Pod) -> Option<(Text, Duration)>
     let is_mounting = pod
         .condition("PodReadyToStartContainers")
         .is_some_and(|sandbox| sandbox.status == "False");
-    is_mounting.then(|| (describe(failure), LONG_PATIENCE))
+    is_mounting.then(|| Obstacle::reported(failure))
 }
 
 /// Why the only node that can mount the volumes of a pod accepts no pods.
@@ -520,7 +576,7 @@ pub(super) fn failed_node_of(snapshot: &Snapshot, volume: &Volume) -> Option<Nod
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::{Condition, ContainerState, Meta};
+    use crate::model::{Condition, ContainerSpec, Meta};
 
     fn named(name: &str) -> Meta {
         Meta {
@@ -577,10 +633,50 @@ mod tests {
         })
     }
 
-    fn ends_at(snapshot: &Snapshot) -> Option<u64> {
+    /// The second at which the wait ends, if the events are repeated until `repeated_until`.
+    fn ends_with(snapshot: &Snapshot, repeated_until: u64) -> Option<u64> {
         let mut watch = Watch::default();
-        let mut times = (10..4000).step_by(5);
-        times.find(|at| judge(&mut watch, snapshot, *at).is_some_and(|(ends, _)| ends))
+        let mut snapshot = snapshot.clone();
+        (10..4000).step_by(5).find(|at| {
+            for event in &mut snapshot.events {
+                event.count += u32::from(*at <= repeated_until);
+            }
+            judge(&mut watch, &snapshot, *at).is_some_and(|(ends, _)| ends)
+        })
+    }
+
+    fn ends_at(snapshot: &Snapshot) -> Option<u64> {
+        ends_with(snapshot, u64::MAX)
+    }
+
+    #[test]
+    fn a_failure_that_is_not_repeated_ends_no_wait() {
+        let mut snapshot = pending();
+        warn(&mut snapshot, "new", "ProvisioningFailed", "Internal");
+        assert_eq!(ends_with(&snapshot, 30), None);
+    }
+
+    #[test]
+    fn the_crashes_of_an_exporter_end_no_wait() {
+        let mut snapshot = pending();
+        snapshot.pods[0].containers = vec![ContainerSpec {
+            name: "server".into(),
+            mounts: vec![("data".to_owned(), "/data".to_owned())],
+            ..ContainerSpec::default()
+        }];
+        for (name, ends) in [("exporter", false), ("server", true)] {
+            let mut watch = Watch::default();
+            let mut delay = None;
+            for restarts in [0, 5] {
+                snapshot.pods[0].container_states = vec![ContainerState {
+                    name: name.into(),
+                    restarts,
+                    ..ContainerState::default()
+                }];
+                delay = judge(&mut watch, &snapshot, 10);
+            }
+            assert_eq!(delay.is_some(), ends, "{name}");
+        }
     }
 
     #[test]

@@ -70,6 +70,7 @@ pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion<ExchangeDetai
         before,
         promote: vec![steps::promote_step(to, primary, promote, Vec::new())],
         details: ExchangeDetails {
+            way_back_note: None,
             may_stop: vec![
                 PromotionCheck::PastCheckpoint {
                     primary: primary.clone(),

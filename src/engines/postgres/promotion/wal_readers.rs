@@ -33,6 +33,15 @@ pub(super) fn in_exchange(
             .after
             .insert(0, archive::begin_timeline(switchover.from));
     }
+    if switchover.primary.archives()
+        && let Some(timeline) = switchover.primary.timeline()
+    {
+        promotion.details.way_back_note = Some(format!(
+            "the WAL archive may have files of the discarded timeline {}: until you remove those, \
+             a restore needs recovery_target_timeline = {timeline}",
+            timeline + 1
+        ));
+    }
     promotion
         .after
         .extend(consumers::update_awaited_slots(switchover));

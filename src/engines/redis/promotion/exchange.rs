@@ -73,6 +73,7 @@ pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion<ExchangeDetai
         fence,
         promote: vec![hand_over(request, candidate)],
         details: ExchangeDetails {
+            way_back_note: None,
             restart_risk: (master.persists != Known::Value(true)).then(|| {
                 format!(
                     "{} saves no data: it would restart empty, and its replicas would resync from \

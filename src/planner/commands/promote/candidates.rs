@@ -6,7 +6,6 @@ use crate::model::{
     Code, Known, Objection, ObjectionKind, Pod, PodName, Role, Rule, Severity, SyncState,
 };
 use crate::phrase::{bytes, kubectl, text};
-use crate::plan::RunId;
 use crate::planner::{Refusal, Situation};
 
 /// A replica, and whether it can be promoted.
@@ -87,25 +86,6 @@ pub fn candidates(situation: &Situation<'_>, request: &Promote) -> Result<Vec<Ca
         (!candidate.is_eligible(), is_full, rank(&candidate.row))
     });
     Ok(found)
-}
-
-/// The lasting reasons against the switchover to a candidate that is eligible itself.
-pub(in crate::planner) fn objections_to_switchover(
-    situation: &Situation<'_>,
-    to: &PodName,
-    request: &Promote,
-) -> Vec<Objection> {
-    let Ok(method) = Method::for_candidate(situation, to, request) else {
-        return Vec::new();
-    };
-    // The plan is dropped, so it needs no name.
-    let id = RunId(String::new());
-    let Err(refusal) = method.plan(situation, request, id, situation.snapshot.taken_at) else {
-        return Vec::new();
-    };
-    let mut objections = refusal.objections;
-    objections.retain(Objection::is_lasting);
-    objections
 }
 
 fn objections(situation: &Situation<'_>, to: &PodName, request: &Promote) -> Vec<Objection> {

@@ -13,7 +13,7 @@ use super::volumes::VolumeExchange;
 use super::{Planning, Promote, election, fence};
 use crate::engine::{ExchangeDetails, MemberServer, PromotionRequest, Takeover};
 use crate::model::{Objection, PodName, Rule, UpdateStrategy};
-use crate::phrase::text;
+use crate::phrase::{Text, text};
 use crate::plan::{
     AppliedWhen, Check, Goal, MemberIs, ObjectRef, Pause, Phase, Plan, PodIs, Returns, SafeTo,
     SetHas, Step, StoppedMember, Undo, UndoRules, VolumeIs, When,
@@ -115,6 +115,8 @@ impl<'a> Exchange<'a> {
         let mut plan = parts.begin_plan(planning, goal)?;
         plan.interim_notes.insert(0, volumes.note());
         plan.notes.extend(volumes.lasting_notes(situation));
+        plan.way_back_notes
+            .extend(details.way_back_note.as_ref().map(Text::from));
         plan.summary.clients += &early_route::estimate(situation, from);
         plan.caveats
             .extend(consumers::caveats(situation, to, NextLog::Other));

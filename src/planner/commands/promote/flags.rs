@@ -28,6 +28,7 @@ pub(super) fn check(
         // These describe the circumstances of the request.
         last_promoted: _,
         last_fencing: _,
+        fenced_for_reading: _,
         abandoned: _,
         is_unattended: _,
         replaces_pod: _,
@@ -71,6 +72,7 @@ pub(super) fn check_nothing_to_do(
         // These describe the circumstances of the request.
         last_promoted: _,
         last_fencing: _,
+        fenced_for_reading: _,
         abandoned: _,
         is_unattended: _,
         replaces_pod: _,

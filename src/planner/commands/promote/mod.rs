@@ -30,11 +30,10 @@ mod two_primaries;
 mod volumes;
 mod write_test;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 
-pub(in crate::planner) use self::candidates::objections_to_switchover;
 pub use self::candidates::{Candidate, candidates, no_replica};
 pub use self::loss::measure_data_loss;
 pub use self::method::{Choice, Method, choose_method};
@@ -53,6 +52,8 @@ pub struct Promote {
     pub last_promoted: Option<PodName>,
     /// For each member, the latest run that has fenced it, according to the journals.
     pub last_fencing: BTreeMap<PodName, Run>,
+    /// The members that a recovery has fenced only to read them, according to the journals.
+    pub fenced_for_reading: BTreeSet<PodName>,
     /// An abandoned promotion, which may have left temporary settings for a repair to remove.
     pub abandoned: Option<Run>,
     /// Whether nobody types the confirmations of the plan (`--yes`).

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 
-use super::promote::{Promote, candidates, objections_to_switchover};
+use super::promote::{Promote, candidates};
 use crate::analyze::facts::{PodState, Row};
 use crate::model::{
     Accepted, Objection, ObjectionKind, Overrides, PodManagement, PodName, Resource, Role, Rule,
@@ -247,6 +247,7 @@ pub fn select_pods(
         revisions,
         revert,
         changes_startup: false,
+        is_in_place: false,
         last_promoted: None,
         storage: None,
         step_timeout: None,
@@ -610,14 +611,11 @@ fn switchover(
     if !best.is_eligible() {
         return Some(Err(best.objections));
     }
-    let mut refused = objections_to_switchover(&own, &best.row.pod, &restart.switchover(&row.pod));
-    // The earlier actions of the restart end these.
-    refused.retain(|objection| ![Rule::Rollout, Rule::FreeSpace].contains(&objection.rule));
-    Some(if refused.is_empty() {
-        Ok(Some(best.row.pod))
-    } else {
-        Err(refused)
-    })
+    if restart.rolling.is_in_place {
+        let reason = "the plan of the switchover is refused";
+        return Some(Err(vec![Rule::Primary.permanent(reason)]));
+    }
+    Some(Ok(Some(best.row.pod)))
 }
 
 /// The alternative to a switchover that is refused.

@@ -66,7 +66,8 @@ pub(super) fn plan(planning: &Planning<'_>, to: Option<&PodName>) -> Result<Plan
                 from: newest.member.clone(),
             })
         };
-        steps::recover(situation, recovery, &positions, newest, plan).map_err(refuse)?
+        let fenced = &request.fenced_for_reading;
+        steps::recover(situation, recovery, &positions, newest, fenced, plan).map_err(refuse)?
     };
 
     // Members without a pod get commands too, and are identified by their PVCs.

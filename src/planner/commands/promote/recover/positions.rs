@@ -135,7 +135,7 @@ fn parse(recovery: &dyn Recovery, report: &str) -> Source {
 }
 
 /// The report of a helper pod. It is valid only while the fence keeps the data from changing.
-pub(super) fn recorded<'s>(situation: &Situation<'s>, member: &PodName) -> Option<&'s str> {
+fn recorded<'s>(situation: &Situation<'s>, member: &PodName) -> Option<&'s str> {
     let (claim, volume) = situation
         .snapshot
         .volumes_of(situation.set_of(member.as_str()), member)

@@ -1,6 +1,7 @@
 //! The steps of the two runs of a recovery.
 
-use super::positions::recorded;
+use std::collections::BTreeSet;
+
 use super::{Position, Source};
 use crate::engine::{
     DataPlace, EMPTY, HelperTask, MemberServer, Rebuild, Recovering, Recovery, Start, Survivor,
@@ -30,7 +31,7 @@ pub(super) fn read(
         .filter(|position| position.source == Source::Unread)
         .map(|position| &position.member)
         .collect();
-    let mut steps = stop(situation, &unread);
+    let mut steps = stop(situation, &unread, &BTreeSet::new());
     for member in &unread {
         let [mut run, delete] = reader_steps(situation, recovery, member)?;
         if let Effect::RunHelperPod(helper) = &mut run.effect {
@@ -67,6 +68,7 @@ pub(super) fn recover(
     recovery: &dyn Recovery,
     positions: &[Position],
     newest: &Position,
+    fenced_for_reading: &BTreeSet<PodName>,
     mut plan: Plan,
 ) -> Result<Plan, Objection> {
     let place = data_place(situation, &newest.member)?;
@@ -215,7 +217,7 @@ pub(super) fn recover(
 
     // The reader is the rehearsal of the helper pod that changes the data: it starts in the same
     // way. If that fails, the members may still heal by themselves, so all fences are lifted.
-    let mut reversible = stop(situation, &stopped);
+    let mut reversible = stop(situation, &stopped, fenced_for_reading);
     if start.prepare.is_some() && newest.is_running() {
         reversible.extend(reader_steps(situation, recovery, &newest.member)?);
     }
@@ -325,10 +327,15 @@ fn is_up(situation: &Situation<'_>, member: &PodName) -> bool {
 }
 
 /// Fences all these members first, so that none starts again while another one stops.
-fn stop(situation: &Situation<'_>, members: &[&PodName]) -> Vec<Step> {
-    // The fences of the first run become those of the second, so that one undo lifts them all.
+///
+/// The fences of `taken_over` become those of this run, so that one undo lifts them all.
+fn stop(
+    situation: &Situation<'_>,
+    members: &[&PodName],
+    taken_over: &BTreeSet<PodName>,
+) -> Vec<Step> {
     let needs_fence = |member: &&&PodName| {
-        let is_own = !situation.is_fenced(member) || recorded(situation, member).is_some();
+        let is_own = !situation.is_fenced(member) || taken_over.contains(**member);
         is_own && !situation.bound_volumes(member).is_empty()
     };
     let fences = members
