@@ -3,6 +3,7 @@
 //! that a reachable member had, and no run is open.
 
 use std::collections::BTreeSet;
+use std::fmt::Write;
 use std::panic::{self, AssertUnwindSafe};
 use std::sync::Mutex;
 
@@ -14,6 +15,7 @@ use crate::exchange_sweep::{
 };
 use crate::fault::{Fault, When};
 use crate::replication::{MEMBERS, PRIMARY};
+use crate::request::ApiRequest;
 use crate::running::Output;
 use crate::sample::sample;
 use crate::scene::Scene;
@@ -194,7 +196,7 @@ fn follow(scene: &Scene, needed: &BTreeSet<usize>) -> Option<String> {
             break;
         };
         let output = type_line(scene, &line);
-        screens += &format!("$ {line}\n{}", output.stderr);
+        write!(screens, "$ {line}\n{}", output.stderr).unwrap();
         hinted = Vec::new();
         if output.code == Some(0) {
             failed.clear();
@@ -218,7 +220,7 @@ fn sweep(layout: fn() -> Scene, acts: &[Act]) {
     // The cluster is the same before and after a write to the journal or the lock.
     let changes = baseline.requests().into_iter();
     let writes: Vec<usize> = changes
-        .filter(|request| request.is_change())
+        .filter(ApiRequest::is_change)
         .enumerate()
         .filter(|(_, request)| !request.path.contains("/leases"))
         .map(|(write, _)| write)
@@ -343,4 +345,45 @@ fn a_run_that_has_resumed_writes_blocks_no_failover_and_hints_at_no_loss() {
     let rebuild = "kubectl stateful rebuild db-1 -n shop".to_owned();
     let report = scene.status("db");
     assert!(printed_by_status(&report).contains(&rebuild), "{report}");
+}
+
+#[test]
+fn a_primary_that_has_started_despite_its_hold_is_not_returned_without_its_writes() {
+    let scene = one_local_volume();
+    scene.interfere_when(
+        |cluster| cluster.claim("data-db-0").is_none(),
+        |cluster| {
+            let taint = json!({"key": "maintenance", "effect": "NoSchedule"});
+            cluster.change("nodes/node-2", json!({"spec": {"taints": [taint]}}));
+        },
+    );
+    scene.kill_when(&EXCHANGE, |cluster| {
+        let pod = cluster.find("pods/db-0");
+        is_held(cluster, "db-0") && pod.is_some_and(|pod| pod["spec"]["nodeName"].is_null())
+    });
+    scene.patch("nodes/node-2", json!({"spec": {"taints": null}}));
+    settle(&scene);
+    act(&scene, Act::DeletePod("db-0"));
+
+    let refused = type_command(&scene, "undo db");
+    assert_ne!(refused.code, Some(0), "{refused:?}");
+    let all = (0..state_of(&scene).acknowledged.len()).collect();
+    assert_eq!(follow(&scene, &all), None);
+    assert_eq!(state_of(&scene).primary().unwrap().origin, "db-1");
+}
+
+#[test]
+fn a_run_that_needs_the_failed_node_of_a_replica_can_be_ended() {
+    let scene = one_local_volume();
+    scene.kill_when(&["restart", "db-2", "--yes"], |cluster| {
+        let pod = cluster.find("pods/db-2");
+        pod.is_none_or(|pod| !pod["metadata"]["deletionTimestamp"].is_null())
+    });
+    act(&scene, Act::FailNode("node-3"));
+
+    let abandon = "kubectl stateful undo --abandon db -n shop".to_owned();
+    let report = scene.status("db");
+    assert!(printed_by_status(&report).contains(&abandon), "{report}");
+    type_line(&scene, &abandon).expect_exit(0);
+    assert!(!scene.status("db").to_string().contains("unfinished-run"));
 }

@@ -292,7 +292,12 @@ impl<'a> InEffect<'a> {
     /// Whether the plan stops this very pod, which is therefore older than the run.
     fn is_planned(&self, pod: &Pod) -> bool {
         self.run.plan.steps().any(|step| {
-            matches!(&step.effect, Effect::DeletePod { pod: planned, .. } | Effect::Evict { pod: planned } if planned.uid == pod.meta.uid)
+            let (Effect::DeletePod { pod: planned, .. } | Effect::Evict { pod: planned }) =
+                &step.effect
+            else {
+                return false;
+            };
+            planned.uid == pod.meta.uid
         })
     }
 
