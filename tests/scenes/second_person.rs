@@ -376,8 +376,9 @@ fn a_primary_that_has_started_despite_its_hold_is_not_returned_without_its_write
 fn a_run_that_needs_the_failed_node_of_a_replica_can_be_ended() {
     let scene = one_local_volume();
     scene.kill_when(&["restart", "db-2", "--yes"], |cluster| {
-        let pod = cluster.find("pods/db-2");
-        pod.is_none_or(|pod| !pod["metadata"]["deletionTimestamp"].is_null())
+        let has_evicted =
+            |journal: &&Value| journal["data"]["entries"].to_string().contains("done");
+        cluster.all("configmaps").iter().any(has_evicted)
     });
     act(&scene, Act::FailNode("node-3"));
 

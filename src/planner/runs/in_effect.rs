@@ -171,22 +171,17 @@ impl<'a> InEffect<'a> {
         has_served_primary
             && self.failed_node_of_member(primary).is_none()
             && self.failed_node_of_next_step().is_some()
-            && remaining.all(|step| {
-                matches!(
-                    step.effect,
-                    Effect::Command { .. }
-                        | Effect::Poll { .. }
-                        | Effect::Pipe { .. }
-                        | Effect::PipeToNewPod { .. }
-                        | Effect::Wait { .. }
-                )
-            })
+            && remaining.all(|step| only_asks_members(&step.effect))
     }
 
     /// The failed node at which `resume` would stop again, if the run may be ended instead: writes
     /// do not depend on it, and it has taken no PVC apart.
     pub fn awaited_node(&self) -> Option<NodeName> {
-        let may_end = self.paused_writes().is_none() && self.claims_in_replacement().is_empty();
+        // Any other step may be the one that takes the member off that node.
+        let next = self.run.plan.step(self.run.steps_done())?;
+        let may_end = only_asks_members(&next.effect)
+            && self.paused_writes().is_none()
+            && self.claims_in_replacement().is_empty();
         self.failed_node_of_next_step().filter(|_| may_end)
     }
 
@@ -515,4 +510,16 @@ impl<'a> InEffect<'a> {
         let mut claims = self.snapshot?.claims.iter();
         claims.find(|claim| claim.meta.namespace == *namespace && claim.meta.name == name)
     }
+}
+
+/// Whether an effect changes no Kubernetes object.
+fn only_asks_members(effect: &Effect) -> bool {
+    matches!(
+        effect,
+        Effect::Command { .. }
+            | Effect::Poll { .. }
+            | Effect::Pipe { .. }
+            | Effect::PipeToNewPod { .. }
+            | Effect::Wait { .. }
+    )
 }
