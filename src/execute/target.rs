@@ -49,7 +49,7 @@ pub trait ExecutionTarget {
     }
 
     /// Looks for the reason why a step has waited for `waited`. This method may also act: a primary
-    /// whose start is given up is held again.
+    /// that gets no node is held again.
     ///
     /// # Errors
     /// If the cluster cannot be read now.
