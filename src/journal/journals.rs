@@ -8,7 +8,7 @@ use super::lease::{Lease, TakeOver};
 use super::retry::Retry;
 use super::run_journal::Remote;
 use super::storage::Storage;
-use super::stored::{StoredRun, StoredRuns, list_runs, parse_configmap};
+use super::stored::{StoredRun, StoredRuns, list_runs, parse_configmap, parse_of_predecessor};
 use super::{
     Journal, JournalError, MANAGED_BY, MANAGER, RunJournal, STATEFULSET_UID_LABEL,
     SUCCESSOR_UID_LABEL, disk, lease, to_json_line,
@@ -117,7 +117,7 @@ impl Journals<'_> {
 
     /// The name of the `ConfigMap` of a run.
     pub fn configmap_name(&self, id: &str) -> String {
-        format!("{}.{id}", self.storage().name)
+        self.storage().configmap_name(id)
     }
 
     /// Reads all runs, in the cluster and on this machine.
@@ -174,10 +174,8 @@ impl Journals<'_> {
         let configmap = json!({
             "apiVersion": "v1",
             "kind": "ConfigMap",
-            "metadata": {
-                "name": self.configmap_name(&run.plan.id.0),
-                "ownerReferences": self.storage().owners,
-            },
+            // Without an owner until it has ended: see `RunJournal::close`.
+            "metadata": {"name": self.configmap_name(&run.plan.id.0)},
             "data": {"plan": stored_plan.trim_end(), "entries": serialize_entries(&run.entries)},
         });
         let create = async || {
@@ -297,6 +295,9 @@ impl Journals<'_> {
             .get(&name)
             .await
             .map_err(JournalError::Cluster)?;
+        if let Some(former) = parse_of_predecessor(&configmap, &self.workload, &self.storage()) {
+            return self.inherit(run, &former, configmap.version()).await;
+        }
         let found = parse_configmap(&configmap, &self.workload, &self.storage())
             .and_then(|stored| stored.run.ok());
         if found.is_some_and(|found| found.is_same_journal(run)) {
@@ -304,6 +305,35 @@ impl Journals<'_> {
         } else {
             Err(JournalError::TakenOver)
         }
+    }
+
+    /// Stores a run as one of this StatefulSet. `former` is its journal with the uid of a deleted
+    /// one, at the resource version `version`.
+    async fn inherit(
+        &self,
+        run: &Run,
+        former: &StoredRun,
+        version: &str,
+    ) -> Result<Stored<ConfigMap>, JournalError> {
+        let is_unchanged = |found: &Run| found.entries == run.entries;
+        if !former.run.as_ref().is_ok_and(is_unchanged) {
+            return Err(JournalError::TakenOver);
+        }
+        let patch = json!({
+            "metadata": {
+                "resourceVersion": version,
+                "labels": {STATEFULSET_UID_LABEL: self.workload.uid},
+            },
+            "data": {"plan": to_json_line(&run.plan).trim_end()},
+        });
+        let configmap = self
+            .configmaps()
+            .patch(&self.configmap_name(&former.id), &patch)
+            .await
+            .map_err(JournalError::Cluster)?;
+        // The old copy would vouch for a journal that somebody resets to that state.
+        disk::remove(&former.workload, &former.id, former.location)?;
+        Ok(configmap)
     }
 
     /// Returns the error that locking would report; `None` if the lock is free or the Lease is
@@ -456,6 +486,7 @@ impl Journals<'_> {
         Remote {
             cluster: self.cluster,
             configmaps: self.configmaps(),
+            storage: self.storage(),
             name,
             version,
             lease,

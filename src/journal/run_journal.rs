@@ -2,6 +2,7 @@
 
 use std::fs::File;
 
+use itertools::Itertools;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::ConfigMap;
 use serde_json::json;
@@ -9,8 +10,10 @@ use serde_json::json;
 use super::journals::serialize_entries;
 use super::lease::Lease;
 use super::retry::Retry;
+use super::storage::Storage;
 use super::{Journal, JournalError, disk};
 use crate::cluster::{Api, Cluster, ClusterError};
+use crate::model::is_name;
 use crate::plan::{JournalEntry, JournalEvent, Run};
 
 /// The open journal of one run. Only the holder of the lock writes it, and each write is
@@ -29,6 +32,7 @@ pub struct RunJournal<'c> {
 pub(super) struct Remote<'c> {
     pub(super) cluster: &'c Cluster,
     pub(super) configmaps: Api<'c, ConfigMap>,
+    pub(super) storage: Storage,
     pub(super) name: String,
     pub(super) version: String,
     pub(super) lease: Lease,
@@ -58,10 +62,32 @@ impl<'c> RunJournal<'c> {
         &self.run
     }
 
-    /// Releases the lock.
+    /// Releases the lock. Only a run that has ended is deleted with its StatefulSet: what an
+    /// unfinished one has changed outlasts a reinstallation, and so must its way out.
     pub async fn close(self) {
-        if let Some(remote) = self.remote {
-            remote.lease.release(remote.cluster).await;
+        let Some(remote) = self.remote else {
+            return;
+        };
+        if !self.run.is_unfinished() {
+            remote.set_owner(&self.run).await;
+        }
+        remote.lease.release(remote.cluster).await;
+    }
+}
+
+impl Remote<'_> {
+    /// Gives the journal of a run to its StatefulSet, after that of the run that it has undone:
+    /// alone, that one would be unfinished again. An error leaves only a `ConfigMap` behind.
+    async fn set_owner(&self, run: &Run) {
+        if self.storage.owners == json!([]) {
+            return;
+        }
+        let patch = json!({"metadata": {"ownerReferences": self.storage.owners}});
+        for id in [run.plan.original_run(), &run.plan.id].into_iter().dedup() {
+            let name = self.storage.configmap_name(&id.0);
+            if !is_name(&id.0) || self.configmaps.patch(&name, &patch).await.is_err() {
+                return;
+            }
         }
     }
 }
@@ -94,6 +120,7 @@ impl Journal for RunJournal<'_> {
             name,
             version,
             lease,
+            ..
         }) = &mut self.remote
         else {
             return Ok(());

@@ -42,4 +42,9 @@ impl Storage {
             },
         }
     }
+
+    /// The name of the `ConfigMap` of a run.
+    pub(super) fn configmap_name(&self, id: &str) -> String {
+        format!("{}.{id}", self.name)
+    }
 }

@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::api::core::v1::ConfigMap;
 
+use super::journals::serialize_entries;
 use super::storage::Storage;
 use super::{
     JournalError, JournalLocation, MANAGED_BY, MANAGER, STATEFULSET_UID_LABEL, SUCCESSOR_UID_LABEL,
-    disk, read_run,
+    disk, read_run, to_json_line,
 };
 use crate::cluster::{Cluster, ClusterError, Stored};
 use crate::model::{Namespace, PodName, Uid, is_name};
@@ -219,6 +220,7 @@ pub async fn list_runs(
         let own = own.filter_map(|configmap| parse_configmap(configmap, workload, &storage));
         let in_cluster = own
             .chain(runs_of_predecessors(&configmaps, workload, &storage))
+            .chain(inherited_runs(&configmaps, workload, workloads, &storage))
             .collect();
         let on_disk = disk::runs(workload)?
             .into_iter()
@@ -231,6 +233,23 @@ pub async fn list_runs(
     workloads.iter().map(runs_of).collect()
 }
 
+/// Reads the journal of an earlier StatefulSet with the name of `workload`.
+pub(super) fn parse_of_predecessor(
+    configmap: &Stored<ConfigMap>,
+    workload: &WorkloadRef,
+    storage: &Storage,
+) -> Option<StoredRun> {
+    let uid = configmap.label(STATEFULSET_UID_LABEL)?;
+    if uid == workload.uid.as_str() || !is_name(uid) {
+        return None;
+    }
+    let predecessor = WorkloadRef {
+        uid: uid.into(),
+        ..workload.clone()
+    };
+    parse_configmap(configmap, &predecessor, storage).filter(|stored| stored.run.is_ok())
+}
+
 /// The runs of earlier StatefulSets of the same name that count for this one: the history that a
 /// recreation has passed on, and an unfinished recreation.
 fn runs_of_predecessors(
@@ -241,25 +260,13 @@ fn runs_of_predecessors(
     let mut passed_on = Vec::new();
     let mut others = Vec::new();
     for configmap in configmaps {
-        let Some(uid) = configmap.label(STATEFULSET_UID_LABEL) else {
+        let Some(stored) = parse_of_predecessor(configmap, workload, storage) else {
             continue;
         };
-        if uid == workload.uid.as_str() || !is_name(uid) {
-            continue;
-        }
-
-        let predecessor = WorkloadRef {
-            uid: uid.into(),
-            ..workload.clone()
-        };
-        if let Some(stored) = parse_configmap(configmap, &predecessor, storage)
-            && stored.run.is_ok()
-        {
-            if configmap.label(SUCCESSOR_UID_LABEL) == Some(workload.uid.as_str()) {
-                passed_on.push(stored);
-            } else {
-                others.push(stored);
-            }
+        if configmap.label(SUCCESSOR_UID_LABEL) == Some(workload.uid.as_str()) {
+            passed_on.push(stored);
+        } else {
+            others.push(stored);
         }
     }
 
@@ -271,6 +278,61 @@ fn runs_of_predecessors(
     });
     runs.extend(passed_on);
     runs
+}
+
+/// The runs that were unfinished when somebody else deleted their StatefulSet. Their holds and
+/// half-replaced PVCs have outlasted it, so they become runs of `workload`, which has its name.
+/// `current` are the StatefulSets that exist now.
+fn inherited_runs(
+    configmaps: &[Stored<ConfigMap>],
+    workload: &WorkloadRef,
+    current: &[WorkloadRef],
+    storage: &Storage,
+) -> Vec<StoredRun> {
+    let left: Vec<StoredRun> = configmaps
+        .iter()
+        .filter(|configmap| configmap.label(SUCCESSOR_UID_LABEL).is_none())
+        .filter_map(|configmap| parse_of_predecessor(configmap, workload, storage))
+        .collect();
+    // An unfinished undo needs the run that it reverts.
+    let unfinished: BTreeSet<_> = StoredRuns::of(left.clone(), Vec::new(), None)
+        .readable()
+        .filter(|run| run.is_unfinished())
+        .map(|run| run.plan.original_run().clone())
+        .collect();
+
+    let inherit = |stored: StoredRun| {
+        let run = stored.run.as_ref().ok()?;
+        if run.plan.is_recreation() || !unfinished.contains(run.plan.original_run()) {
+            return None;
+        }
+        Some(StoredRun {
+            run: as_run_of(run, workload, current),
+            workload: workload.clone(),
+            ..stored
+        })
+    };
+    left.into_iter().filter_map(inherit).collect()
+}
+
+/// Gives the StatefulSets of a run the uids of the `current` ones with their names. Its pods, PVCs
+/// and PVs keep theirs.
+fn as_run_of(
+    run: &Run,
+    workload: &WorkloadRef,
+    current: &[WorkloadRef],
+) -> Result<Run, Unreadable> {
+    let mut plan = to_json_line(&run.plan);
+    for planned in run.plan.statefulsets() {
+        if let Some(successor) = current.iter().find(|set| set.name == planned.name) {
+            plan = plan.replace(
+                to_json_line(planned).trim_end(),
+                to_json_line(successor).trim_end(),
+            );
+        }
+    }
+    let entries = serialize_entries(&run.entries);
+    read_run(workload, &run.plan.id.0, &plan, &entries)
 }
 
 /// Finds the StatefulSets of a namespace that an unfinished run may have deleted.

@@ -594,6 +594,9 @@ pub struct Slot {
     pub logical: bool,
     /// Whether it is in use.
     pub active: bool,
+    /// Whether only a rebuild needs it, which drops it at its end.
+    #[serde(skip)]
+    pub is_of_rebuild: bool,
     /// The WAL that it retains, in bytes.
     pub retained_bytes: Option<u64>,
     /// The amount of WAL after which the slot is invalidated, in bytes; `None` if it never is.

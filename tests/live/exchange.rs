@@ -4,8 +4,8 @@
 use std::collections::BTreeSet;
 
 use crate::support::{
-    Database, Engine, MARIADB, MYSQL, POSTGRES, REDIS, VALKEY, codes, edited, eventually, field,
-    load_image, proves, short, volume_state, workload,
+    Database, Dialect, Engine, MARIADB, MYSQL, Oracle, POSTGRES, REDIS, VALKEY, codes, edited,
+    eventually, field, load_image, proves, short, volume_state, with_archive, workload,
 };
 
 /// A workload of the other tests as most people write it: without a Service for writes and without
@@ -406,6 +406,38 @@ fn status_leads_back_if_the_node_of_the_candidate_fails_after_its_promotion() {
     db.rebuild_as_printed(&undo.stderr);
     drop(dead);
     assert_settled(&db, "the way back from a dead node");
+}
+
+/// The oracle restores a base backup with the default target, the newest timeline of the archive.
+#[test]
+fn the_way_back_leaves_no_discarded_timeline_in_the_archive() {
+    let manifest = with_archive(&postgres("local-path"));
+    let db = Database::install(POSTGRES.by_name(), "timeline", |namespace| {
+        namespace.apply(&manifest);
+    });
+    let oracle = Oracle::begin(&db.namespace, Dialect::POSTGRES, "db-0.db");
+    db.kill_at("promote SET --to 1", "delete pod/db-1");
+    let undone = db.run("undo SET");
+    db.rebuild_as_printed(&undone.stderr);
+    oracle.configure_primary();
+
+    // This promotion chooses the same timeline again.
+    db.run("promote SET --to 2");
+    db.assert_healthy("a switchover after the way back");
+    oracle.configure_primary();
+}
+
+#[test]
+fn an_exchange_is_resumed_after_its_statefulset_was_reinstalled_in_the_pause() {
+    let manifest = postgres("local-path");
+    let db = install(POSTGRES, "reinstalled", &manifest);
+    db.kill_at("promote SET --to 1", "give db-0 the volumes");
+    db.kubectl("delete statefulset SET");
+    db.namespace.apply(&manifest);
+    db.namespace.restore_writes("db");
+    db.until_written(1);
+    db.namespace.recover("db");
+    assert_settled(&db, "a reinstallation");
 }
 
 /// As before maintenance: the node of the primary takes no new pods.

@@ -404,6 +404,22 @@ fn postgres_is_rebuilt_with_a_tablespace_on_a_second_pvc() {
 }
 
 #[test]
+fn status_leads_to_the_removal_of_the_slot_that_an_abandoned_rebuild_has_left() {
+    let db = Database::start(POSTGRES, "left-slot");
+    db.kill_at("rebuild SET-2", "drop replication slot");
+    db.run("undo SET --abandon");
+    let slots = || {
+        let query = "SELECT slot_name FROM pg_replication_slots";
+        let psql = ["psql", "-U", "postgres", "-Atc", query];
+        db.namespace.exec("db-0", &psql).ok()
+    };
+    assert!(slots().contains("db_2_rebuild"));
+    db.namespace.recover("db");
+    assert!(!slots().contains("db_2_rebuild"));
+    db.assert_healthy("an abandoned rebuild");
+}
+
+#[test]
 fn mysql_is_scaled_up_on_a_new_volume() {
     is_scaled_up(MYSQL);
 }

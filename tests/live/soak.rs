@@ -72,6 +72,8 @@ enum SecondPerson {
     DeleteClaim,
     Reapply,
     /// The StatefulSet is deleted without its pods, and is applied again.
+    Recreate,
+    /// The same with its pods.
     Reinstall,
     FailNode(u32),
     TaintNode(u32),
@@ -86,6 +88,7 @@ impl SecondPerson {
             Self::DeletePod(ordinal),
             Self::DeleteClaim,
             Self::Reapply,
+            Self::Recreate,
             Self::Reinstall,
             Self::FailNode(ordinal),
             Self::TaintNode(ordinal),
@@ -299,8 +302,12 @@ impl Soak<'_> {
                 _,
             ) => delete(&format!("pod/{}", db.pod(ordinal))),
             (SecondPerson::Reapply, _) => namespace.apply(&self.world.manifest()),
-            (SecondPerson::Reinstall, _) => {
+            (SecondPerson::Recreate, _) => {
                 db.kubectl("delete statefulset SET --cascade=orphan");
+                namespace.apply(&self.world.manifest());
+            }
+            (SecondPerson::Reinstall, _) => {
+                db.kubectl("delete statefulset SET");
                 namespace.apply(&self.world.manifest());
             }
         }

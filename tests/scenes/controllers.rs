@@ -11,6 +11,8 @@
 //! There are no rollouts and no garbage collection. Pods are scheduled only if a scene asks for it
 //! (`scheduler.rs`). Only then does an explicit `OrderedReady` delay the creation of pods.
 
+use std::ops::Range;
+
 use serde_json::{Value, json};
 
 use super::cluster::{Cluster, Kind, Kubernetes, is_terminating};
@@ -107,6 +109,7 @@ impl Cluster {
                 self.remove(&format!("pods/{pod}"));
             }
         }
+        self.adopt_orphans(set, desired.clone());
         let is_ordered = self.has_scheduler && set["spec"]["podManagementPolicy"] == "OrderedReady";
         for ordinal in desired {
             if is_ordered && ordinal > first {
@@ -125,18 +128,24 @@ impl Cluster {
             if self.has_scheduler && needs_pvcs && !self.ensure_pending_pvcs(set, &pod) {
                 continue;
             }
-            match self.find(&path).map(|pod| &pod["metadata"]) {
-                None => self.make_pod(set, &pod, ordinal),
-                Some(pod)
-                    if pod["ownerReferences"].is_null()
-                        && has_labels(pod, &set["spec"]["selector"]["matchLabels"]) =>
-                {
-                    self.change(
-                        &path,
-                        json!({"metadata": {"ownerReferences": [controller(set)]}}),
-                    );
-                }
-                _ => {}
+            if self.find(&path).is_none() {
+                self.make_pod(set, &pod, ordinal);
+            }
+        }
+    }
+
+    /// The controller adopts all at once, but none that is terminating.
+    fn adopt_orphans(&mut self, set: &Value, ordinals: Range<u64>) {
+        for ordinal in ordinals {
+            let path = format!("pods/{}-{ordinal}", name_of(set));
+            let is_adopted = self.find(&path).is_some_and(|pod| {
+                pod["metadata"]["ownerReferences"].is_null()
+                    && has_labels(&pod["metadata"], &set["spec"]["selector"]["matchLabels"])
+                    && !is_terminating(pod)
+            });
+            if is_adopted {
+                let owned = json!({"metadata": {"ownerReferences": [controller(set)]}});
+                self.change(&path, owned);
             }
         }
     }

@@ -34,16 +34,22 @@ enum Act {
     DeleteClaimsOfCandidate,
     /// The finalizers are removed, and the primary is promoted if it starts as a standby.
     RepairByHand,
+    /// The StatefulSet is deleted with `--cascade=orphan`, and is applied again.
+    Recreate,
+    /// It is deleted with its pods and whatever else it owns, and is applied again.
+    Reinstall,
     FailNode(&'static str),
     TaintNode(&'static str),
 }
 
-const ON_ANY_VOLUME: [Act; 5] = [
+const ON_ANY_VOLUME: [Act; 7] = [
     Act::RemoveFinalizers,
     Act::DeletePod("db-0"),
     Act::DeletePod("db-1"),
     Act::DeleteClaimsOfCandidate,
     Act::RepairByHand,
+    Act::Recreate,
+    Act::Reinstall,
 ];
 
 /// No controller of a scene detaches a network volume from a node that is down.
@@ -70,6 +76,16 @@ fn delete(scene: &Scene, object: &str) {
     });
 }
 
+/// `collect_garbage` deals with the dependents of the deleted StatefulSet.
+fn replace_statefulset(scene: &Scene, collect_garbage: fn(&mut Cluster, &Value)) {
+    let set = scene.object("statefulsets/db");
+    scene.cluster(|cluster| {
+        cluster.remove("statefulsets/db");
+        collect_garbage(cluster, &set);
+        cluster.make("statefulsets", set);
+    });
+}
+
 /// Lets the controllers and the servers react. They do so between requests.
 fn settle(scene: &Scene) {
     scene.status("db");
@@ -92,6 +108,17 @@ fn act(scene: &Scene, act: Act) {
             settle(scene);
             scene.cluster(|cluster| cluster.replication.as_mut().unwrap().promote(PRIMARY));
         }
+        Act::Recreate => replace_statefulset(scene, Cluster::orphan),
+        Act::Reinstall => replace_statefulset(scene, |cluster, set| {
+            for resource in ["pods", "configmaps", "leases"] {
+                let is_owned = |object: &Value| {
+                    object["metadata"]["ownerReferences"][0]["uid"] == set["metadata"]["uid"]
+                };
+                for name in cluster.names(resource, is_owned) {
+                    cluster.remove(&format!("{resource}/{name}"));
+                }
+            }
+        }),
         Act::FailNode(node) => scene.cluster(|cluster| {
             cluster.set_power(node, false);
             cluster.update_conditions(node);

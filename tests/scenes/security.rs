@@ -485,7 +485,7 @@ fn with_a_namespace_for_journals_those_beside_the_statefulset_are_ignored() {
         .unwrap();
     assert_eq!(
         scene.object(&format!("configmaps/{journal}"))["metadata"]["ownerReferences"],
-        json!([])
+        Value::Null
     );
 }
 

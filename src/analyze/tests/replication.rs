@@ -11,6 +11,7 @@ fn slot(pod: &str, active: bool, retained: u64) -> Slot {
         reader: None,
         logical: false,
         active,
+        is_of_rebuild: false,
         retained_bytes: Some(retained),
         spare_bytes: None,
         state: None,

@@ -7,6 +7,7 @@ use super::{Change, ChangeArgs, accept, deletion_confirmations, run_id};
 use crate::commands::journal_args::{
     journal_failure, resume_hint, undo_hint, with_last_resort, with_recovery_hints,
 };
+use crate::execute::effects::hold;
 use crate::execute::preflight::Remaining;
 use crate::execute::{ExecutionTarget, Interrupt, LiveCluster, StopReason, first_step_blocker};
 use crate::failure::{Failure, FailureKind};
@@ -145,7 +146,24 @@ impl Change<'_> {
             .reopen(run, JournalEvent::Resumed)
             .await
             .map_err(|error| journal_failure(&error))?;
+        self.adopt_held_pods(approved.plan()).await;
         Box::pin(self.run_steps(&approved, journal, journals, interrupt)).await
+    }
+
+    /// Somebody may have created the StatefulSet again since the run has stopped. After an error
+    /// the run still goes on, up to the first step that needs such a pod.
+    async fn adopt_held_pods(&self, plan: &Plan) {
+        let ui = &self.context.ui;
+        match Box::pin(hold::adopt_held_pods(self.cluster, plan)).await {
+            Ok(adopted) => {
+                for pod in adopted {
+                    ui.status(&format!(
+                        "pod/{pod}, which the run keeps down, now belongs to the new StatefulSet"
+                    ));
+                }
+            }
+            Err(error) => ui.warn(&format!("cannot check the owners of held pods: {error}")),
+        }
     }
 
     fn confirm_resume(&self, plan: &Plan, run: &Run) -> Result<Consent, Failure> {
@@ -242,6 +260,7 @@ impl Change<'_> {
         let Some(journal) = self.open_undo(&undo, run, journals).await? else {
             return Ok(());
         };
+        self.adopt_held_pods(&undo).await;
         Box::pin(self.run_steps(
             &undo.approve(consent),
             journal,

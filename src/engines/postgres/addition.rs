@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use super::operations::{CLONE, CONNINFO};
-use super::promotion::{Address, create_slots, replicate_from, streams_from};
+use super::promotion::{Address, create_slots, drop_unused_slots, replicate_from, streams_from};
 use super::server::Server;
 use super::topology::{ProbedPods, read_pods};
 use super::{archive_before_rebuild, slots};
@@ -14,7 +14,7 @@ use crate::engine::{
 };
 use crate::model::{Known, Objection, PodName, Role, Rule, Topology, Uid, Workload};
 use crate::phrase::Quote;
-use crate::plan::{AppliedWhen, Check, ObjectRef, RolesHave, SetHas, Step, Undo, When};
+use crate::plan::{AppliedWhen, Check, ObjectRef, RolesHave, SetHas, Step, When};
 
 /// Plans the addition of a standby.
 pub(super) fn addition(answers: &ProbeAnswers<'_>, request: &AdditionRequest<'_>) -> Addition {
@@ -181,18 +181,10 @@ fn clone(
         .find(|one| one.pod == primary.name() && one.name == slot);
     let is_lost = found.is_some_and(|slot| slot.state.as_deref() == Some("lost"));
     // The slot of a member that still streams advances beyond the start of the base backup.
-    let temporary = format!("{}_rebuild", slot_name(name));
+    let temporary = slots::rebuild_slot(name.as_str());
     let missing =
         Some(slot.clone()).filter(|slot| !slot.is_empty() && (found.is_none() || is_lost));
-    let drop_slot = |slot: &String| {
-        let undo = Undo::NotNeeded {
-            why: "no standby can use the slot".to_owned(),
-        };
-        Some(Step {
-            undo,
-            ..create_slots(primary, std::slice::from_ref(slot))?.reversed()?
-        })
-    };
+    let drop_slot = |slot: &String| drop_unused_slots(primary, std::slice::from_ref(slot));
     let created = create_slots(
         primary,
         &missing

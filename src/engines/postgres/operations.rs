@@ -12,6 +12,11 @@ const WAL_END_TIMEOUT_SECONDS: u32 = 20;
 /// Seconds that a promotion may take.
 const PROMOTE_TIMEOUT_SECONDS: u32 = 60;
 
+/// The end of the WAL that a standby has.
+const RECEIVED_WAL: &str = "greatest(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn())";
+
+const SUSPEND_ARCHIVING: &str = include_str!("archive/suspend.sh");
+
 /// Finds the container's own server, and defines the encoding of connection strings.
 const SERVER: &str = concat!(
     include_str!("../env_or_file.sh"),
@@ -120,11 +125,11 @@ operations! {
             args,
         )
     };
-    PROMOTE = "postgres.promote" () => |_| promote_after("");
+    PROMOTE = "postgres.promote" () => |_| promote_after("", "");
     PROMOTE_AT_WAL_END = "postgres.promote-at-wal-end" ()
-        => |_| promote_at_wal_end("greatest(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn())");
+        => |_| promote_after("", &wait_for_wal_end(RECEIVED_WAL));
     PROMOTE_AFTER_SHUTDOWN = "postgres.promote-after-shutdown" ()
-        => |_| promote_at_wal_end("NULL::pg_lsn");
+        => |_| promote_after(SUSPEND_ARCHIVING, &wait_for_wal_end("NULL::pg_lsn"));
     CANCEL_PROMOTION = "postgres.cancel-promotion" ()
         => |args| script(include_str!("promotion/cancel-promotion.sh"), args);
     CHANGE_PRIMARY = "postgres.change-primary" (Host, Number, Optional(&Word))
@@ -240,14 +245,15 @@ fn required(names: &[&str]) -> String {
     format!("(VALUES ('{}')) AS required (name)", names.join("'), ('"))
 }
 
-/// Promotes a standby once its last record is a shutdown checkpoint after the position `earliest`.
-fn promote_at_wal_end(earliest: &str) -> Vec<String> {
-    let wait = include_str!("promotion/wait-for-wal-end.sql").replace("{earliest}", earliest);
-    promote_after(&wait.replace("{seconds}", &WAL_END_TIMEOUT_SECONDS.to_string()))
+/// Waits until the last record of a standby is a shutdown checkpoint after the position `earliest`.
+fn wait_for_wal_end(earliest: &str) -> String {
+    include_str!("promotion/wait-for-wal-end.sql")
+        .replace("{earliest}", earliest)
+        .replace("{seconds}", &WAL_END_TIMEOUT_SECONDS.to_string())
 }
 
-/// Promotes a standby after the statements `wait`.
-fn promote_after(wait: &str) -> Vec<String> {
+/// Promotes a standby after the script `prepare` and the statements `wait`.
+fn promote_after(prepare: &str, wait: &str) -> Vec<String> {
     let promote = include_str!("promotion/promote.sql")
         .replace("{seconds}", &PROMOTE_TIMEOUT_SECONDS.to_string());
     let [wait, promote] = [wait, &promote].map(|text| {
@@ -256,5 +262,6 @@ fn promote_after(wait: &str) -> Vec<String> {
             include_str!("promotion/end-conflicts.sql"),
         )
     });
-    script(include_str!("promotion/promote.sh"), &[&wait, &promote])
+    let text = [prepare, include_str!("promotion/promote.sh")].concat();
+    script(&text, &[&wait, &promote])
 }

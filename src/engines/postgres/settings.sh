@@ -81,3 +81,5 @@ restore_setting() {
 }
 discard_saved_setting() { rm -f "$dir/kubectl-stateful.$1"; }
 reload() { sql -c 'SELECT pg_reload_conf()'; }
+# Restores the file after `archive/suspend.sh`. The server reads it at the next reload.
+restore_archivers() { for archiver in archive_command archive_library; do restore_setting "$archiver"; done; }

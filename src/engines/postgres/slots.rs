@@ -34,6 +34,17 @@ pub(super) fn is_member_slot(
             .any(|probed| uses(probed, name) || is_named_like(probed, name))
 }
 
+/// The slot that retains WAL for the new volume of a member during its rebuild.
+pub(super) fn rebuild_slot(member: &str) -> String {
+    format!("{}_rebuild", member.replace('-', "_"))
+}
+
+/// Whether a slot is that of a rebuild, and no clone reads it now.
+pub(super) fn is_of_rebuild(slot: &SlotRow, probed_pods: &ProbedPods<'_>) -> bool {
+    let is_named = |probed: &ProbedPod<'_>| slot.slot_name == rebuild_slot(probed.name());
+    !slot.active && !slot.is_logical() && probed_pods.iter().any(is_named)
+}
+
 /// Whether a standby is configured to stream through a slot.
 fn uses(probed: &ProbedPod<'_>, slot: &str) -> bool {
     probed

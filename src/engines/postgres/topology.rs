@@ -559,6 +559,7 @@ fn slots(pod: &Pod, server: &Server, probed_pods: &ProbedPods<'_>) -> Vec<Slot> 
         reader: slot_consumer(row, server, probed_pods),
         logical: row.slot_type == "logical",
         active: row.active,
+        is_of_rebuild: super::slots::is_of_rebuild(row, probed_pods),
         retained_bytes: row
             .retained_bytes
             .map(|bytes| u64::try_from(bytes).unwrap_or_default()),

@@ -4,17 +4,19 @@
 //! the name, so the StatefulSet controller creates no new pod until the finalizer is removed.
 //! <https://kubernetes.io/docs/concepts/overview/working-with-objects/finalizers/>
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use serde_json::{Value, json};
 
 use super::{StageProgress, poll};
 use crate::cluster::{Api, Cluster, ClusterError, RequestMode, Stored};
 use crate::model::{FENCE_FINALIZER, FENCE_LABEL, HOLD_FINALIZER, PodName, split_ordinal};
 use crate::phrase::{kubectl, text};
-use crate::plan::Plan;
+use crate::plan::{Effect, Plan, RunId, WorkloadRef};
 
 /// How long the StatefulSet controller usually needs to replace a pod that has ended.
 const SUCCESSOR_TIME: Duration = Duration::from_secs(5);
@@ -54,6 +56,65 @@ pub(in crate::execute) fn is_held_or_fenced(pod: &Stored<Pod>) -> bool {
 /// Whether a pod runs nothing any more, and keeps its member from starting.
 pub(super) fn is_held_down(pod: &Stored<Pod>) -> bool {
     is_held_or_fenced(pod) && pod.is_terminating() && !pod.may_run()
+}
+
+/// Gives the pods that a run keeps down to the StatefulSet that has replaced theirs, and returns
+/// their names. Its controller adopts no pod that is terminating.
+/// <https://github.com/kubernetes/design-proposals-archive/blob/main/api-machinery/controller-ref.md>
+///
+/// # Errors
+/// If one cannot be read or changed.
+pub(crate) async fn adopt_held_pods(
+    cluster: &Cluster,
+    plan: &Plan,
+) -> Result<Vec<PodName>, ClusterError> {
+    let mut members = BTreeSet::new();
+    for step in plan.steps() {
+        if let Effect::Hold { member }
+        | Effect::Release { member, .. }
+        | Effect::Fence { member, .. } = &step.effect
+        {
+            members.insert(member);
+        }
+    }
+
+    let pods = cluster.namespaced::<Pod>(&plan.workload.namespace);
+    let mut adopted = Vec::new();
+    for member in members {
+        let set_name = split_ordinal(member.as_str()).map(|(name, _)| name);
+        let mut sets = plan.statefulsets();
+        if let Some(set) = sets.find(|set| Some(set.name.as_str()) == set_name)
+            && let Some(pod) = pods.find(member.as_str()).await?
+            && is_left_by_predecessor(&pod, set, plan.original_run())
+        {
+            let owner = json!({
+                "apiVersion": "apps/v1",
+                "kind": "StatefulSet",
+                "name": set.name,
+                "uid": set.uid,
+                "controller": true,
+            });
+            let patch = json!({"metadata": {"ownerReferences": [owner]}});
+            pods.patch_unchanged(&pod, patch).await?;
+            adopted.push(member.clone());
+        }
+    }
+    Ok(adopted)
+}
+
+/// Whether `run` keeps a pod down that has no owner, or an earlier StatefulSet with the name of
+/// `set`.
+fn is_left_by_predecessor(pod: &Stored<Pod>, set: &WorkloadRef, run: &RunId) -> bool {
+    let is_of_run = [HOLD_FINALIZER, FENCE_FINALIZER].iter().any(|finalizer| {
+        pod.annotation(finalizer)
+            .is_some_and(|text| text.contains(&run.0))
+    });
+    let is_predecessor = |owner: &OwnerReference| {
+        owner.kind == "StatefulSet"
+            && owner.name == set.name.as_str()
+            && owner.uid != set.uid.as_str()
+    };
+    is_of_run && pod.is_terminating() && pod.owners().iter().all(is_predecessor)
 }
 
 /// The hold of one member.

@@ -21,7 +21,7 @@ pub(crate) mod debug;
 pub(super) mod early_route;
 pub(super) mod fence;
 pub(crate) mod helper;
-pub(super) mod hold;
+pub(crate) mod hold;
 pub(super) mod labels;
 pub(super) mod manifests;
 pub(super) mod migrate;

@@ -103,8 +103,10 @@ impl<'a> InEffect<'a> {
         if plan.exchanged_primary().is_none() {
             return self.failed_node_of_member(plan.new_primary().or(self.run.former_primary())?);
         }
+        if self.must_return() {
+            return None;
+        }
         self.failed_node_of_promoted_data()
-            .filter(|_| !self.must_return())
     }
 
     /// `None` unless the run is an exchange past its point of no return, whose candidate does not
@@ -179,10 +181,13 @@ impl<'a> InEffect<'a> {
     pub fn awaited_node(&self) -> Option<NodeName> {
         // Any other step may be the one that takes the member off that node.
         let next = self.run.plan.step(self.run.steps_done())?;
-        let may_end = only_asks_members(&next.effect)
-            && self.paused_writes().is_none()
-            && self.claims_in_replacement().is_empty();
-        self.failed_node_of_next_step().filter(|_| may_end)
+        if !only_asks_members(&next.effect)
+            || self.paused_writes().is_some()
+            || !self.claims_in_replacement().is_empty()
+        {
+            return None;
+        }
+        self.failed_node_of_next_step()
     }
 
     fn failed_node_of_next_step(&self) -> Option<NodeName> {
@@ -397,11 +402,10 @@ impl<'a> InEffect<'a> {
     fn failed_node_of_own_data(&self, rebinding: &Rebinding) -> Option<NodeName> {
         let mut volumes = rebinding.claims.iter().map(|claim| &claim.from);
         let of_volumes = volumes.find_map(|volume| self.failed_node_of_volume(volume));
-        of_volumes.or_else(|| {
-            let pod = self.pod(&rebinding.member)?;
-            self.failed_node_of_pod(pod)
-                .filter(|_| self.has_old_volume(rebinding))
-        })
+        if of_volumes.is_some() || !self.has_old_volume(rebinding) {
+            return of_volumes;
+        }
+        self.failed_node_of_pod(self.pod(&rebinding.member)?)
     }
 
     fn failed_node_of_promoted_data(&self) -> Option<NodeName> {

@@ -45,7 +45,7 @@ pub(crate) fn find(
     }
     findings.extend(cluster.check_source_addresses());
     cluster.check_sync_standbys(findings);
-    slots::find(topology, findings);
+    slots::find(database, topology, findings);
     cluster.check_membership(findings);
     // An engine words each finding, and makes its command, for one object.
     let alone = |finding: &Finding| {

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use itertools::Itertools;
 
-use crate::model::{Code, Finding, PodName, Role, Severity, Slot, Topology};
+use crate::analyze::facts::context::DatabaseContext;
+use crate::model::{Code, Finding, PodName, Request, Role, Severity, Slot, Topology};
 use crate::phrase;
 
 /// An inactive slot that retains this many bytes is about to fill a volume of usual size.
@@ -55,14 +56,20 @@ impl WalRetention {
 }
 
 /// Reports inactive slots, one finding for each member.
-pub(crate) fn find(topology: &Topology, findings: &mut Vec<Finding>) {
+pub(crate) fn find(
+    database: &DatabaseContext<'_>,
+    topology: &Topology,
+    findings: &mut Vec<Finding>,
+) {
     let mut retained: BTreeMap<(&PodName, Severity, WalRetention), Vec<&Slot>> = BTreeMap::new();
     for slot in topology
         .slots
         .iter()
         .filter(|slot| !slot.active && is_reportable(topology, slot))
     {
-        if slot.state.as_deref() == Some("lost") {
+        if slot.is_of_rebuild && topology.primaries().any(|primary| primary.pod == slot.pod) {
+            findings.push(left_by_rebuild(database, slot));
+        } else if slot.state.as_deref() == Some("lost") {
             findings.push(invalidated_finding(slot));
         } else {
             retained
@@ -92,6 +99,17 @@ fn severity(slot: &Slot) -> Severity {
         Some(retained) if retained < SEGMENT_BYTES => Severity::Note,
         Some(_) | None => Severity::Warning,
     }
+}
+
+fn left_by_rebuild(database: &DatabaseContext<'_>, slot: &Slot) -> Finding {
+    let set = database.first();
+    let repair = set.plugin(Request::Promote {
+        database: set.workload.name(),
+        to: Some(slot.pod.clone()),
+    });
+    retaining_finding(severity(slot).min(Severity::Warning), &slot.pod, &[slot])
+        .why("a rebuild has created it, and has not reached its end")
+        .option("drop it with a repair of replication", repair)
 }
 
 fn invalidated_finding(slot: &Slot) -> Finding {

@@ -24,7 +24,9 @@ mod unlogged;
 pub(in crate::engines) mod wal_readers;
 
 use self::names::SyncStandbys;
-pub(super) use self::steps::{Address, create_slots, replicate_from, streams_from};
+pub(super) use self::steps::{
+    Address, create_slots, drop_unused_slots, replicate_from, streams_from,
+};
 use super::topology::{Details, read_pods};
 use super::{Server, preconditions};
 use crate::engine::probed::ProbedPods;

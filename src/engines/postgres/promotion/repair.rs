@@ -52,6 +52,16 @@ pub(in crate::engines::postgres) fn repair(
         .filter(|(_, server)| ends_archived_timeline || server.has_wal_to_transfer(primary))
         .map(|(member, _)| archive::transfer(member, to))
         .collect();
+    // No rebuild is in progress, because it would block this run.
+    let left_by_rebuilds: Vec<String> = primary
+        .slots
+        .iter()
+        .filter(|slot| slots::is_of_rebuild(slot, &probed_pods))
+        .map(|slot| slot.slot_name.clone())
+        .collect();
+    repair
+        .after
+        .extend(steps::drop_unused_slots(to, &left_by_rebuilds));
     if detached.is_empty()
         && transfers.is_empty()
         && !primary.in_recovery

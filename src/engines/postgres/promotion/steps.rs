@@ -78,6 +78,20 @@ pub(in crate::engines::postgres) fn create_slots(
     create_slots_with(&operations::CREATE_SLOTS, to, names)
 }
 
+/// Drops slots for good.
+pub(in crate::engines::postgres) fn drop_unused_slots(
+    on: &MemberServer,
+    names: &[String],
+) -> Option<Step> {
+    let undo = Undo::NotNeeded {
+        why: "no standby can use the slot".to_owned(),
+    };
+    Some(Step {
+        undo,
+        ..create_slots(on, names)?.reversed()?
+    })
+}
+
 /// Creates slots that retain WAL only from their first use.
 pub(super) fn create_unused_slots(to: &MemberServer, names: &[String]) -> Option<Step> {
     create_slots_with(&operations::CREATE_UNUSED_SLOTS, to, names)

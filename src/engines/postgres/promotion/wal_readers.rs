@@ -37,8 +37,8 @@ pub(super) fn in_exchange(
         && let Some(timeline) = switchover.primary.timeline()
     {
         promotion.details.way_back_note = Some(format!(
-            "the WAL archive may have files of the discarded timeline {}: until you remove those, \
-             a restore needs recovery_target_timeline = {timeline}",
+            "if the WAL archive has {:08X}.history, remove the files of that discarded timeline; \
+             until then, a restore needs recovery_target_timeline = {timeline}",
             timeline + 1
         ));
     }
