@@ -6,7 +6,8 @@ use std::collections::BTreeSet;
 use crate::migrate::migrate_member;
 use crate::restart::restart;
 use crate::support::{
-    BackgroundLoops, Namespace, eventually, plain_set, proves, row, rows, short, workload,
+    BackgroundLoops, Namespace, Running, edited, eventually, plain_set, proves, row, rows, short,
+    workload,
 };
 
 fn scale_down(namespace: &Namespace, set: &str, flags: &[&str]) -> crate::support::CommandResult {
@@ -99,6 +100,30 @@ fn a_node_is_migrated_with_its_shards(namespace: &Namespace, members: usize) {
 #[test]
 fn opensearch_shards_move_before_a_node_is_removed() {
     masters_and_data_nodes_are_removed(&Namespace::new("opensearch"), &workload("opensearch"));
+}
+
+#[test]
+fn a_drain_of_opensearch_that_cannot_finish_quotes_the_reason() {
+    let namespace = Namespace::new("undrainable");
+    namespace.start(&workload("opensearch"), "os-data", 3);
+    namespace.wait_for_ready_pods("os-master", 2);
+    // Six copies fit on three nodes, and not on two.
+    let settings = serde_json::json!({"settings": {
+        "number_of_shards": 3,
+        "number_of_replicas": 1,
+        "routing.allocation.total_shards_per_node": 2,
+    }});
+    let create = ["-XPUT", "localhost:9200/shop", "-d", &settings.to_string()];
+    opensearch(&namespace, &create);
+    namespace.until("os-data", "green", |report| is_green(report, 5));
+
+    let arguments = ["scale-down", "os-data", "--by", "1", "--yes"];
+    let mut running = Running::begin(&namespace, &arguments);
+    running.wait_for_output("because no node accepts one: \"shards_limit");
+    running.signal("-INT");
+    running.end();
+    namespace.changes(&["undo", "os-data", "--yes"]);
+    assert_no_exclusions(&namespace);
 }
 
 pub(crate) fn masters_and_data_nodes_are_removed(namespace: &Namespace, manifest: &str) {
@@ -302,6 +327,42 @@ fn cassandra_nodes_are_migrated_and_decommissioned() {
     namespace.until("ca", "three nodes in one ring", is_healthy);
     a_node_is_migrated_with_its_rows(&namespace);
     a_node_is_decommissioned(&namespace);
+}
+
+#[test]
+fn a_decommission_of_cassandra_that_a_restart_has_reset_ends_the_wait_and_is_resumed() {
+    let namespace = Namespace::new("reset");
+    // A node is LEAVING for this time before it streams.
+    let delay = (r#"MS, value: "3000""#, r#"MS, value: "15000""#);
+    namespace.start(&edited(&workload("cassandra"), &[delay]), "ca", 3);
+    namespace.until("ca", "three nodes in one ring", is_healthy);
+    let twice = "WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 2}";
+    cql(
+        &namespace,
+        &format!(
+            "ALTER KEYSPACE system_distributed {twice}; CREATE KEYSPACE shop {twice}; CREATE \
+             TABLE shop.t (id int PRIMARY KEY); INSERT INTO shop.t (id) VALUES (4711)"
+        ),
+    );
+
+    let mut running = Running::begin(&namespace, &["scale-down", "ca", "--by", "1", "--yes"]);
+    running.wait_for_output("plan for ");
+    eventually("a node that leaves", || {
+        let state = namespace.exec("ca-2", &["nodetool", "netstats"]).combined();
+        state.contains("LEAVING").then_some(()).ok_or(state)
+    });
+    namespace
+        .kubectl(&["delete", "pod", "ca-2", "--grace-period=1"])
+        .ok();
+    let stopped = running.end();
+    assert!(
+        stopped.code == 5 && stopped.stderr.contains("its decommission was reset"),
+        "{stopped:?}"
+    );
+
+    namespace.changes(&["resume", "ca", "--yes"]);
+    assert_eq!(namespace.replicas("ca"), 2);
+    assert!(cql(&namespace, "CONSISTENCY ALL; SELECT id FROM shop.t").contains("4711"));
 }
 
 fn a_node_is_decommissioned(namespace: &Namespace) {

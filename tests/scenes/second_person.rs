@@ -329,6 +329,18 @@ fn a_hold_that_somebody_has_removed_is_no_longer_listed() {
 }
 
 #[test]
+fn an_undo_reverts_nothing_on_a_volume_that_somebody_has_deleted() {
+    let scene = one_local_volume();
+    scene.kill_when(&EXCHANGE, |cluster| is_held(cluster, "db-0"));
+    assert!(scene.run(&["undo", "db", "--dry-run"]).contains("on db-1"));
+    act(&scene, Act::DeleteClaimsOfCandidate);
+
+    let undone = type_command(&scene, "undo db").expect_exit(0);
+    assert!(!undone.contains("on db-1"), "{undone:?}");
+    assert_eq!(state_of(&scene).primary().unwrap().origin, "db-0");
+}
+
+#[test]
 fn a_primary_that_is_never_scheduled_returns_by_itself() {
     let scene = one_local_volume();
     scene.interfere_when(

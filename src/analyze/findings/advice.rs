@@ -15,8 +15,8 @@ use crate::analyze::facts::context::{ClaimContext, DatabaseContext, OrdinalConte
 use crate::analyze::facts::leadership::is_receiving;
 use crate::analyze::facts::{revisions, role_reset, state};
 use crate::model::{
-    Call, Change, Code, Command, Finding, Form, Known, NodeName, Phase, PodManagement, PodName,
-    Remedy, Request, Role, Severity, Subject, Topology, Variant, Verb,
+    Call, Change, Code, Command, Finding, Form, Known, Node, NodeName, Phase, PodManagement,
+    PodName, Remedy, Request, Role, Severity, Subject, Topology, Variant, Verb,
 };
 use crate::{engines, phrase};
 use strum::VariantArray;
@@ -618,7 +618,14 @@ impl<'s, 'a> Surroundings<'s, 'a> {
             Named::Resize => self.resize_command()?,
             Named::ResetPassword => self.reset_command()?,
             Named::DeletePod => set.change(Change::DeletePod(pod()?)),
-            Named::OutOfService => set.change(Change::MarkOutOfService(self.subject.name().into())),
+            Named::OutOfService => {
+                let node = self.subject.name();
+                // Its pods need a moment to go.
+                if set.index.node(node).is_some_and(Node::is_out_of_service) {
+                    return None;
+                }
+                set.change(Change::MarkOutOfService(node.into()))
+            }
             Named::RetainVolume => {
                 // A PVC that is not bound can name the PV of another namespace.
                 let claim = self.pvc()?.claim.filter(|claim| claim.phase == "Bound")?;

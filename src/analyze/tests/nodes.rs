@@ -78,6 +78,24 @@ fn out_of_service_nodes_that_are_down_or_unrelated_are_not_reported() {
 }
 
 #[test]
+fn the_taint_is_suggested_only_for_a_failed_node_that_lacks_it() {
+    let suggests_taint = |has_taint: bool| {
+        let cluster = TestCluster::with(|cluster| {
+            cluster.volume(2).node_terms.clear();
+            cluster.node_down(2);
+            cluster.without_roles();
+            if has_taint {
+                add_taint(cluster);
+            }
+        });
+        let options = cluster.finding(Code::NodeNotReady).options;
+        format!("{options:?}").contains("MarkOutOfService")
+    };
+    assert!(suggests_taint(false));
+    assert!(!suggests_taint(true));
+}
+
+#[test]
 fn a_node_under_pressure_is_reported() {
     let cluster = TestCluster::with(|cluster| {
         cluster

@@ -199,6 +199,10 @@ impl Change<'_> {
             volume,
             ..self.plan_undo(run).await?
         };
+        if run.plan.new_primary().is_some() {
+            let snapshot = self.read_objects(&run.plan).await;
+            InEffect::of(run, snapshot.as_ref()).omit_deleted_settings(&mut undo);
+        }
         undo.probe_timeout = self.probe_timeout.or(undo.probe_timeout);
         undo.confirmations.extend(old_volume_confirmation(&undo));
         self.ensure_can_take(run, journals).await?;

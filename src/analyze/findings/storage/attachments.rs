@@ -137,6 +137,11 @@ fn check_attachments<'a>(
                     )
                     .remark("otherwise its file system is damaged"),
                 )
+        } else if host.is_some_and(Node::is_out_of_service) {
+            finding.option(
+                format!("{old} is marked out of service: wait until it is detached"),
+                Command::read(Verb::Describe, "volumeattachment {}", &[&other.meta.name]),
+            )
         } else {
             finding
                 .option(

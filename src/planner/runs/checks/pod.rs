@@ -60,6 +60,7 @@ pub(super) fn reads(is: &PodIs) -> RequiredReads {
             ..pods
         },
         PodIs::Reattached { volumes, .. } => RequiredReads {
+            claims: true,
             nodes: true,
             attachments: !volumes.is_empty(),
             ..pods
@@ -83,7 +84,7 @@ pub(super) fn judge(
             has_label(situation.member(plan, pod), pod, key, value.as_deref())
         }
         PodIs::Reattached { from, to, volumes } => {
-            is_reattached(situation, pod, from, to.as_ref(), volumes)
+            is_reattached(situation, plan, pod, from, to.as_ref(), volumes)
         }
     }
 }
@@ -321,6 +322,7 @@ fn has_label(
 /// Whether a member runs on a node other than `from`, with these volumes attached only there.
 fn is_reattached(
     situation: &Situation<'_>,
+    plan: &Plan,
     old_pod: &ObjectRef,
     from: &ObjectRef,
     to: Option<&NodeName>,
@@ -348,6 +350,14 @@ fn is_reattached(
             in_parentheses(scheduled)
         ));
     };
+    if snapshot.has_read(Resource::Claims)
+        && !pod.claims.is_empty()
+        && !situation.has_planned_claims(plan, pod)
+    {
+        return Verdict::broken(format!(
+            "{name} is on {node} with other PVCs: somebody has deleted its own"
+        ));
+    }
     if node.0 == from.name {
         return Verdict::broken(format!(
             "{name} is on {node} again: another user or controller made it schedulable"

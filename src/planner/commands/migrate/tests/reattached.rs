@@ -120,6 +120,18 @@ fn the_wait_fails_if_the_member_returns_to_its_node() {
 }
 
 #[test]
+fn the_wait_fails_if_the_member_starts_with_other_pvcs() {
+    let replaced = |cluster: &mut TestCluster| {
+        recreate_pod(cluster, Some("node-1"));
+        cluster.snapshot.claims[2].meta.uid = "another".into();
+    };
+    assert_eq!(
+        why(replaced),
+        "broken: db-2 is on node-1 with other PVCs: somebody has deleted its own"
+    );
+}
+
+#[test]
 fn then_its_volumes_are_detached_and_attached_to_its_new_node() {
     let mounted = why(|cluster| recreate_pod(cluster, Some("node-1")));
     assert_eq!(
