@@ -15,7 +15,7 @@ use super::{Collected, Probing, ReadRequest, read_recipients, shared_passwords};
 use crate::analyze::{Criteria, group_by_links};
 use crate::cluster::{Cluster, ClusterError};
 use crate::engine::{
-    FirstLogin, accounts_differ, remove_changing_accounts, separate_configurations,
+    FirstLogin, accounts_differ, inner_mounts, remove_changing_accounts, separate_configurations,
 };
 use crate::engines;
 use crate::model::{
@@ -384,6 +384,11 @@ fn pending_probes(snapshot: &Snapshot, request: &ReadRequest) -> Vec<PendingProb
             for probe in &mut probes {
                 rejected.state_of(pod).pass_to(probe);
             }
+        }
+        if !engine.is_generic()
+            && let Some(first) = probes.first_mut()
+        {
+            inner_mounts::add_to(first, pod);
         }
         for probe in probes {
             queries.push(PendingProbe::of_member(snapshot, set, engine, pod, probe));

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::{Probing, ReadRequest};
 use crate::cluster::Cluster;
-use crate::engine::{ClusterProbe, Engine};
+use crate::engine::{ClusterProbe, Engine, inner_mounts};
 use crate::model::{
     Answer, ContainerName, Gap, Obstacle, Pod, Probe, ProbeOutput, Resource, Script, Snapshot, Uid,
     Workload,
@@ -244,7 +244,11 @@ impl Prober<'_> {
                 .buffer_unordered(MAX_CONCURRENT_PROBES)
                 .concat()
                 .await;
-            outputs.extend(of_round);
+            for mut output in of_round {
+                let mounts = inner_mounts::split_off(&mut output);
+                outputs.push(output);
+                outputs.extend(mounts);
+            }
         }
         outputs
     }

@@ -20,6 +20,7 @@ pub(crate) mod configuration;
 pub(crate) mod data_directory;
 pub(crate) mod fingerprint;
 mod first_login;
+pub(crate) mod inner_mounts;
 mod masking;
 pub(crate) mod operation;
 pub(crate) mod peers;

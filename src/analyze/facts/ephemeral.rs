@@ -1,9 +1,12 @@
 //! Databases whose data is not on a PVC.
 
+use std::path::Path;
+
 use super::context::{OrdinalContext, SetContext};
+use crate::engine::inner_mounts;
 use crate::engines;
 use crate::model::{
-    ContainerSpec, EphemeralKind, Known, Recognised, Resource, Topology, mount_containing,
+    ContainerSpec, EphemeralKind, Known, Pod, Recognised, Resource, Topology, mount_containing,
 };
 use crate::phrase::name_or_quote;
 
@@ -156,6 +159,9 @@ pub(crate) fn misplaced_data(
     let measure = || {
         let (pod, name) = (ordinal.pod?, &database_container(context, recognised)?.name);
         let container = pod.containers.iter().find(|one| one.name == *name)?;
+        if let Some(evidence) = data_in_image_volume(context, pod, container, topology) {
+            return Some(Some(evidence));
+        }
         let member = topology
             .member(&ordinal.name)
             .filter(|one| one.role.value().is_some() && one.stores_data == Known::Value(true))?;
@@ -215,6 +221,27 @@ pub(crate) fn misplaced_data(
     )
 }
 
+/// What shows that a volume of the image hides the PVC where the server writes. Of a server that
+/// does not report its data directory, any file there counts.
+fn data_in_image_volume(
+    context: &SetContext<'_>,
+    pod: &Pod,
+    container: &ContainerSpec,
+    topology: &Topology,
+) -> Option<String> {
+    let member = topology.member(&pod.name());
+    let directory = member.and_then(|member| member.data_directory.as_deref());
+    let has_data = |mount_point: &&str| {
+        directory.is_none_or(|directory| Path::new(directory).starts_with(mount_point))
+    };
+    let outputs = &context.index.snapshot().probes;
+    let mut mount_points = inner_mounts::undeclared(outputs, pod, container).into_iter();
+    Some(format!(
+        "the image mounts a temporary volume at {}, inside the PVC",
+        name_or_quote(mount_points.find(has_data)?)
+    ))
+}
+
 pub(super) fn has_database_image(container: &ContainerSpec) -> bool {
     let base = container.image_base();
     // The router of a sharded MongoDB has the image of the server.
@@ -227,13 +254,11 @@ fn database_container<'a>(
     recognised: &Recognised,
 ) -> Option<&'a ContainerSpec> {
     let containers = &context.workload.template.containers;
-    containers
-        .iter()
-        .find(|container| has_database_image(container))
-        .or_else(|| {
-            let engine =
-                engines::by_name(&recognised.engine).filter(|engine| !engine.is_generic())?;
-            let name = engines::container(engine, context.workload, context.pods().next()?, None)?;
-            containers.iter().find(|container| container.name == name)
-        })
+    let of_engine = || {
+        let engine = engines::by_name(&recognised.engine).filter(|engine| !engine.is_generic())?;
+        let name = engines::container(engine, context.workload, context.pods().next()?, None)?;
+        containers.iter().find(|container| container.name == name)
+    };
+    // A sidecar for backups often has the image of the server.
+    of_engine().or_else(|| containers.iter().find(|one| has_database_image(one)))
 }

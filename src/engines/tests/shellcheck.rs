@@ -61,6 +61,11 @@ fn other_commands() -> Vec<(String, Vec<String>)> {
             pgpool::probe(&container, &Recipient::member(&workload, "db-0")).argv,
         ),
     ];
+    let mounts = [
+        crate::engine::inner_mounts::SCRIPT,
+        "print_inner_mounts /data",
+    ];
+    commands.push(("inner-mounts".to_owned(), Script::assemble(&mounts, &[])));
     for (number, script) in postgres::PROMOTION_PROBES.into_iter().enumerate() {
         commands.push((
             format!("postgres.promotion-probe-{number}"),

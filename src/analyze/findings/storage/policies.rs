@@ -1,5 +1,6 @@
 //! Retention policies that delete data, and databases whose data is not on a PVC.
 
+use super::reload;
 use crate::analyze::facts::context::{DatabaseContext, SetContext};
 use crate::analyze::facts::ephemeral::{EphemeralData, ephemeral_data};
 use crate::model::{Change, ClaimPolicy, Code, Finding, Recognised, Severity, Topology};
@@ -102,12 +103,23 @@ pub(crate) fn find_data_without_claim(
         predicate,
     )
     .why(why);
-    findings.push(match beside_claim {
-        Some(evidence) => finding.evidence(evidence).option(
+    let Some(evidence) = beside_claim else {
+        findings.push(finding);
+        return;
+    };
+    // Only a primary that responds can be dumped and restored.
+    let is_only_primary = database.replicas() == 1 && topology.primaries().next().is_some();
+    let finding = finding.evidence(evidence);
+    findings.push(match reload::into_own_claim(context, container) {
+        Some(command) if is_only_primary => finding.option(
+            "stop the clients, then dump the data and restore it on the PVC; later writes and \
+             settings are lost; set the new PGDATA in the manifest too",
+            command,
+        ),
+        Some(_) | None => finding.option(
             "dump the data now, and restart no pod before; then mount the PVC at the data \
              directory itself, and restore the dump",
             None,
         ),
-        None => finding,
     });
 }

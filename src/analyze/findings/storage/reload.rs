@@ -1,5 +1,5 @@
-//! The way of a single PostgreSQL from an emptyDir to a PVC. No other pod can mount an emptyDir, so
-//! the data travels as a dump.
+//! The way of a single PostgreSQL onto a PVC, from an emptyDir or from a volume of its image. No
+//! other pod can mount those, so the data travels as a dump.
 
 use itertools::Itertools;
 use serde_json::{Value, json};
@@ -15,24 +15,16 @@ use crate::phrase::{command, kubectl, stateful_exec};
 /// The default of most charts. `remedies.yaml` names it.
 const SIZE: &str = "8Gi";
 
-/// One line that dumps, gives the template a new PVC, and restores. `None` unless the controller
-/// would replace the pod with one that has this PVC, and would report when its server is ready.
+/// The new data directory on a PVC that exists. An earlier one must not have this name.
+const NEW_DIRECTORY: &str = "pgdata-restored";
+
+/// One line that dumps, gives the template a new PVC, and restores.
 pub(crate) fn onto_claim(context: &SetContext<'_>, server: &ContainerSpec) -> Option<Command> {
     let set = context.workload;
-    let namespace = context.namespace();
-    let pod = set.pod_name(set.first_ordinal);
     let claim = format!("{}-data", set.meta.name);
     let has_default_class = !context.index.has_read(Resource::Classes)
         || context.index.classes().iter().any(StorageClass::is_default);
-    if !has_default_class
-        || !server.readiness_probe
-        || !matches!(
-            set.update,
-            UpdateStrategy::RollingUpdate { partition: 0, .. }
-        )
-        || owners::of(set).is_some_and(|owner| owner.reverts)
-        || context.index.claim(namespace, &claim).is_some()
-    {
+    if !has_default_class || context.index.claim(context.namespace(), &claim).is_some() {
         return None;
     }
 
@@ -43,8 +35,50 @@ pub(crate) fn onto_claim(context: &SetContext<'_>, server: &ContainerSpec) -> Op
         "metadata": {"name": claim, "labels": set.template.labels},
         "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": SIZE}}},
     });
+    reload(context, server, Some(&manifest), &patch)
+}
+
+/// One line that dumps, moves the data directory into the PVC that the server mounts, and restores.
+/// Only the official image is known to take that directory from `PGDATA`.
+pub(crate) fn into_own_claim(context: &SetContext<'_>, server: &ContainerSpec) -> Option<Command> {
+    let mounts = server.mounts.iter();
+    let (_, path) = mounts
+        .filter(|(volume, _)| context.workload.has_claim_for(volume))
+        .exactly_one()
+        .ok()?;
+    if server.image_base() != "postgres" || !is_plain_path(path) {
+        return None;
+    }
+    let directory = format!("{}/{NEW_DIRECTORY}", path.trim_end_matches('/'));
+    let variable = json!({"name": "PGDATA", "value": directory});
+    let container = json!({"name": server.name.as_str(), "env": [variable]});
+    let patch = json!({"spec": {"template": {"spec": {"containers": [container]}}}});
+    reload(context, server, None, &patch)
+}
+
+/// Dumps, creates the object of a `manifest`, patches the StatefulSet, and restores. `None` unless
+/// the controller would then replace the pod, and would report when its server is ready.
+fn reload(
+    context: &SetContext<'_>,
+    server: &ContainerSpec,
+    manifest: Option<&Value>,
+    patch: &Value,
+) -> Option<Command> {
+    let set = context.workload;
+    let namespace = context.namespace();
+    let pod = set.pod_name(set.first_ordinal);
+    if !server.readiness_probe
+        || !matches!(
+            set.update,
+            UpdateStrategy::RollingUpdate { partition: 0, .. }
+        )
+        || owners::of(set).is_some_and(|owner| owner.reverts)
+    {
+        return None;
+    }
     // JSON does not escape the apostrophe that would end it in a shell.
-    if format!("{patch}{manifest}").contains('\'') {
+    let mut documents = manifest.into_iter().chain([patch]);
+    if documents.any(|document| document.to_string().contains('\'')) {
         return None;
     }
 
@@ -52,11 +86,15 @@ pub(crate) fn onto_claim(context: &SetContext<'_>, server: &ContainerSpec) -> Op
     let file = command("{}.{}.sql", &[&pod, &namespace]);
     let dump = format!(
         "pg_dumpall | (set -C; umask 77; cat > {file}) && tail {file} | grep -q 'cluster dump \
-         complete' && echo '{manifest}'"
+         complete'"
     );
+    let prepare = match manifest {
+        Some(manifest) => stateful_exec(&pod, &namespace, &format!("{dump} && echo '{manifest}'"))
+            .pipe(kubectl("create -f - -n {}", &[&namespace])),
+        None => stateful_exec(&pod, &namespace, &dump),
+    };
     let name = &set.meta.name;
-    let line = stateful_exec(&pod, &namespace, &dump)
-        .pipe(kubectl("create -f - -n {}", &[&namespace]))
+    let line = prepare
         .and(kubectl("patch sts {} -n {}", &[name, &namespace]))
         .followed_by(&format!("-p '{patch}'"))
         .and(kubectl(
