@@ -22,6 +22,12 @@ const OTHER_SYSTEMS: &[&str] = &[
     "tikv",
 ];
 
+/// Words in the name of a container that may say what its database is for. Others, such as
+/// `sentinel` or `mongos`, name another program in the image of the server.
+const PURPOSES: &[&str] = &[
+    "admin", "client", "config", "log", "meta", "metrics", "monitor", "ui", "web",
+];
+
 /// Whether the ports of a container are no evidence of an engine, because its image or name is that
 /// of another system.
 fn is_other_system(container: &ContainerSpec) -> bool {
@@ -118,12 +124,7 @@ impl Recognition for Fingerprint {
     /// Returns the characteristic that identifies the engine. The image is checked first, because
     /// it is the most specific.
     fn recognise(&self, workload: &Workload) -> Option<Evidence> {
-        let servers: Vec<_> = workload
-            .template
-            .containers
-            .iter()
-            .filter(|container| !self.is_sidecar(container))
-            .collect();
+        let servers = self.possible_servers(&workload.template.containers);
         let image = || {
             servers
                 .iter()
@@ -151,11 +152,8 @@ impl Recognition for Fingerprint {
     /// Returns the server's container: by image and ports, by image, by ports, and finally the only
     /// container.
     fn container(&self, pod: &Pod) -> Option<ContainerName> {
-        let servers = || {
-            pod.containers
-                .iter()
-                .filter(|container| !self.is_sidecar(container))
-        };
+        let possible = self.possible_servers(&pod.containers);
+        let servers = || possible.iter().copied();
         let only = || {
             if let [only] = pod.containers.as_slice() {
                 Some(only)
@@ -191,14 +189,27 @@ impl Fingerprint {
                 .any(|word| self.images.contains(&word.as_str()))
     }
 
-    fn is_sidecar(&self, container: &ContainerSpec) -> bool {
-        let (image, name) = (
-            split_name(container.image_base()),
-            split_name(container.name.as_str()),
-        );
-        image
+    /// The containers with neither the image nor the name of a tool. A word for a purpose only
+    /// chooses among several of them: the only one may be called `metrics-db`.
+    fn possible_servers<'c>(&self, containers: &'c [ContainerSpec]) -> Vec<&'c ContainerSpec> {
+        let mut servers: Vec<_> = containers
             .iter()
-            .chain(&name)
+            .filter(|container| !self.names_tool(&split_name(container.image_base())))
+            .collect();
+        let is_only_one = matches!(servers[..], [only] if self.has_image(only));
+        servers.retain(|container| {
+            let mut words = split_name(container.name.as_str());
+            if is_only_one {
+                words.retain(|word| !PURPOSES.contains(&word.as_str()));
+            }
+            !self.names_tool(&words)
+        });
+        servers
+    }
+
+    fn names_tool(&self, words: &[String]) -> bool {
+        words
+            .iter()
             .any(|word| self.sidecars.contains(&word.as_str()))
     }
 

@@ -76,7 +76,7 @@
   variant: wal
   options:
     - *expand
-    - look for a slot or a failing archive that retains WAL => CLIENT -x -c 'TABLE pg_replication_slots' -c 'TABLE pg_stat_archiver'
+    - look for a slot or a failing archive that retains WAL => CLIENT -d postgres -x -c 'TABLE pg_replication_slots' -c 'TABLE pg_stat_archiver'
     - otherwise lower `max_wal_size` and `wal_keep_size`; never delete WAL files
 - codes: [volume-full]
   variant: append-only
@@ -238,7 +238,7 @@
 - codes: [replay-paused]
   engines: [postgres, patroni, citus]
   options:
-    - unless this is intended, resume replay => CLIENT -c 'SELECT pg_wal_replay_resume()'
+    - unless this is intended, resume replay => CLIENT -d postgres -c 'SELECT pg_wal_replay_resume()'
 - codes: [replay-paused, replay-delayed]
   options:
     - unless this is intended, resume replay or remove the delay
@@ -289,7 +289,7 @@
     - wait for it, or cancel it with `patronictl flush`
 - codes: [prepared-transactions]
   options:
-    - look them up => CLIENT -c 'TABLE pg_prepared_xacts'
+    - look them up => CLIENT -d postgres -c 'TABLE pg_prepared_xacts'
     - ask their application whether to commit or roll back
 - codes: [sentinel-quorum]
   options:

@@ -182,6 +182,23 @@ mod tests {
     }
 
     #[test]
+    fn a_name_only_chooses_among_several_containers() {
+        let named = |name| spec(name, "postgres:17", &[], &[]);
+        let exporter = spec("exporter", "postgres-exporter", &[], &[]);
+        assert!(evidence(vec![named("metrics-db"), exporter.clone()]).is_some());
+        assert_eq!(
+            chosen_container(vec![exporter, named("metrics-db")]).as_deref(),
+            Some("metrics-db")
+        );
+        assert_eq!(
+            chosen_container(vec![named("backup"), named("db")]).as_deref(),
+            Some("db")
+        );
+        let application = spec("shop", "example/shop", &[], &[]);
+        assert_eq!(evidence(vec![application, named("backup")]), None);
+    }
+
+    #[test]
     fn the_server_container_is_chosen_among_sidecars() {
         let exporter = || spec("metrics", "bitnami/postgres-exporter", &[9187], &[]);
         let pooler = || spec("pgbouncer", "bitnami/pgbouncer", &[5432], &[]);

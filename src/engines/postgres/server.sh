@@ -20,13 +20,16 @@ fi
 # A probe waits for a slow server. A script that changes something is repeated instead.
 export PGAPPNAME=kubectl-stateful PGCONNECT_TIMEOUT="${probe_seconds:-2}" PGCLIENTENCODING=UTF8
 export PGOPTIONS="-c statement_timeout=${probe_seconds:-4}s -c lock_timeout=1000 -c client_min_messages=error -c search_path=pg_catalog"
-# If user postgres has its own password, POSTGRES_USER is an ordinary user without access to all statistics.
+# In Bitnami's image, the user postgres may have its own password, and POSTGRES_USER is then an ordinary user. Other images ignore that
+# password, although the same chart sets it.
 password=$(env_or_file POSTGRES_POSTGRES_PASSWORD POSTGRESQL_POSTGRES_PASSWORD)
 user=postgres
-if [ -z "$password" ]; then
+read_usual_login() {
   password=$(env_or_file PATRONI_SUPERUSER_PASSWORD PGPASSWORD_SUPERUSER POSTGRES_PASSWORD POSTGRESQL_PASSWORD)
   user=$(env_or_file PATRONI_SUPERUSER_USERNAME PGUSER_SUPERUSER POSTGRES_USER POSTGRESQL_USERNAME)
-fi
+}
+has_second_login=${password:+yes}
+if [ -z "$password" ]; then read_usual_login; fi
 container_password=${PGPASSWORD-}
 if [ -n "$password" ]; then export PGPASSWORD="$password"; fi
 named_user=$user user=${user:-postgres} login_database=postgres host='' psql_seconds=''
@@ -105,12 +108,22 @@ try_login() {
   done
   return 1
 }
+# Changes to the login in POSTGRES_USER if that is a superuser. Otherwise the errors of the first one remain.
+try_second_login() {
+  set -- "$user" "$password" "$login_errors" "$rejected_login" "$rejection"
+  read_usual_login
+  user=${user:-postgres} PGPASSWORD=$password
+  if [ -n "$password" ] && [ "$user:$password" != "$1:$2" ] && try_login && [ "$user" = "$superuser" ]; then return; fi
+  user=$1 password=$2 PGPASSWORD=$2 login_errors=$3 rejected_login=$4 rejection=$5
+  return 1
+}
 # Sets $host, $user and $login_database after the usual login has failed, or else $login_errors.
 # A standby needs no variable with the superuser, but its role for replication can look that up.
 find_login() {
   login_errors=${rejection:+"$rejection
 "}
   if try_login; then return; fi
+  case $has_second_login:$login_errors in yes:*'role "'* | yes:*password*) if try_second_login; then return; fi ;; esac
   case $named_user:$login_errors in :*'role "'* | :*password* | :*'for user "'*) ;; *) return 1 ;; esac
 
   own_errors=$login_errors own_password=${PGPASSWORD-}

@@ -42,11 +42,18 @@ pub(crate) fn has_rejoined(situation: &Situation<'_>, pod: &PodName) -> Verdict 
         {
             has_all_copies(situation, pod)
         }
+        // An only member has nobody to join, and waiting does not let the probe in.
+        (None, None) if situation.is_alone() && member.is_some_and(is_unseen) => Verdict::Passes,
         (Some(Role::Peer), _) => is_in_sync(situation, pod).and(has_all_copies(situation, pod)),
         (Some(Role::Replica), None) if follows_outside_server(situation, pod) => Verdict::Passes,
         _ if rejected_login::follows_rejecting_primary(situation, pod) => Verdict::Passes,
         _ => is_in_sync(situation, pod),
     }
+}
+
+/// Whether the role is unknown because of the probe, and not because of the server.
+fn is_unseen(member: &Member) -> bool {
+    member.rejects_login || member.obstacle.is_some()
 }
 
 /// Judges [`MemberIs::InSync`].

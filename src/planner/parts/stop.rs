@@ -206,8 +206,13 @@ fn unavoidable(situation: &Situation<'_>, member: &PodName) -> Vec<Rule> {
     let mut rules = Vec::new();
     if situation.is_alone() {
         rules.extend([Rule::Primary, Rule::LastCopy, Rule::Quorum, Rule::InSync]);
-        if situation.engine.is_generic() {
-            rules.push(Rule::RoleUnconfirmed);
+        // It is down for the same time in any role. Only a server that has its data in memory must
+        // tell whether it saves them.
+        if situation.engine.copies.follow_empty != FollowEmpty::Primary {
+            rules.extend([Rule::RoleUnconfirmed, Rule::RoleUnknown]);
+            if !situation.topology.has_role(member) {
+                rules.push(Rule::NoPrimary);
+            }
         }
     } else if situation.topology.has_independent_servers() {
         rules.extend([Rule::NotReplicated, Rule::LastCopy]);

@@ -50,16 +50,16 @@ fn cure(trouble: Trouble<'_>) -> Option<Cure> {
                     &[&database],
                 ),
                 None => {
-                    "psql -c 'ALTER SYSTEM SET default_transaction_read_only = off' -c 'SELECT \
-                     pg_reload_conf()'"
+                    "psql -d postgres -c 'ALTER SYSTEM SET default_transaction_read_only = off' \
+                     -c 'SELECT pg_reload_conf()'"
                         .to_owned()
                 }
             },
         },
         Trouble::NoConnections { .. } => Cure {
             action: "for now, end the idle sessions; their clients must reconnect",
-            program: "psql -c \"SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity \
-                      WHERE state = 'idle'\""
+            program: "psql -d postgres -c \"SELECT count(pg_terminate_backend(pid)) FROM \
+                      pg_stat_activity WHERE state = 'idle'\""
                 .to_owned(),
         },
         Trouble::Wraparound => Cure {
