@@ -77,7 +77,8 @@ pub enum Effect {
         commands: Vec<Process>,
         description: String,
     },
-    /// Changes a label in a Service's selector, if it still has the old value.
+    /// Changes a label in a Service's selector, if it still has the old value. If both values are
+    /// the same pod, the label is added to a selector that has that pod among others.
     SetServiceSelector {
         service: ObjectRef,
         /// The label in the selector.

@@ -216,7 +216,7 @@ pub fn gives_names(service: &Service, set: &Workload) -> bool {
 }
 
 /// Whether a user has declared that no writer connects through a Service.
-fn is_without_writers(service: &Service) -> bool {
+pub(crate) fn is_without_writers(service: &Service) -> bool {
     let declared = service.meta.annotations.get(WRITES_ANNOTATION);
     declared.is_some_and(|value| value == "false")
 }

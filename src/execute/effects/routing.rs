@@ -37,7 +37,11 @@ pub(in crate::execute) async fn set_selector(
     }
 
     let is_member = |pod: &str| in_same_statefulset(pod, from) || in_same_statefulset(pod, to);
-    if !selected.is_some_and(is_member) {
+    let may_change = match selected {
+        Some(pod) => is_member(pod),
+        None => from == to && selects(cluster, namespace, &found, to).await?,
+    };
+    if !may_change {
         return Err(changed_error(
             &format!("{key} of services/{}", service.name),
             selected,
@@ -50,6 +54,26 @@ pub(in crate::execute) async fn set_selector(
         "spec": {"selector": {key: to}},
     });
     services.patch_unchanged(&found, patch).await.map(drop)
+}
+
+/// Whether a Service has a selector that matches the pod of this name.
+async fn selects(
+    cluster: &Cluster,
+    namespace: &Namespace,
+    service: &Service,
+    pod: &str,
+) -> Result<bool, ClusterError> {
+    let pod = cluster.namespaced::<Pod>(namespace).get(pod).await?;
+    let selector = service
+        .spec
+        .as_ref()
+        .and_then(|spec| spec.selector.as_ref());
+    Ok(selector.is_some_and(|labels| {
+        !labels.is_empty()
+            && labels
+                .iter()
+                .all(|(key, value)| pod.label(key) == Some(value))
+    }))
 }
 
 /// Changes a label of a pod, if it has the value `from`. `None` stands for a label that is not set.

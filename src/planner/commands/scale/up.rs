@@ -74,6 +74,15 @@ pub fn scale_up(
     } else {
         0..0
     };
+    if !additions.is_empty() {
+        let first = set.pod_name(set.first_ordinal.saturating_add(set.replicas));
+        let clients = clients::keep_with_primary(situation, &first);
+        objections.extend(clients.objections);
+        plan.notes.extend(clients.notes);
+        if !clients.steps.is_empty() {
+            plan.phases.push(Phase::of(clients.steps));
+        }
+    }
     for from in additions {
         let ordinal = set.first_ordinal.saturating_add(from);
         let pod = set.pod_name(ordinal);
@@ -387,7 +396,12 @@ fn check_template_role(situation: &Situation<'_>, is_filled: bool) -> Option<Obj
         || situation
             .statefulsets()
             .any(|other| other.meta.uid != set.meta.uid && is_for_primary(other, set));
-    let makes_primary = has_label(is_primary_label) || (is_one_of_several && !is_for_replicas);
+    let has_only_replicas = set.ordinals().all(|ordinal| {
+        let row = situation.row_of(&set.pod_name(ordinal));
+        row.is_some_and(|row| row.role == Known::Value(Role::Replica))
+    });
+    let makes_primary = has_label(is_primary_label)
+        || (is_one_of_several && !is_for_replicas && !has_only_replicas);
     let risk = if makes_primary && situation.topology.has_manual_roles() {
         "may start a second primary"
     } else if is_for_replicas || is_filled {

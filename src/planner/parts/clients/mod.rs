@@ -1,5 +1,6 @@
 //! How clients reach the primary, and the steps that redirect them to the new one.
 
+mod addition;
 pub(crate) mod governing;
 
 use std::collections::BTreeSet;
@@ -20,6 +21,7 @@ use crate::plan::{
 };
 use crate::planner::Situation;
 use crate::planner::situation::pod_or_template;
+pub(crate) use addition::keep_with_primary;
 
 /// Timeout for a change of a label or selector, which is one request.
 const REQUEST_TIMEOUT: Timeout = Timeout::seconds(30);

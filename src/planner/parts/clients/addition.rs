@@ -1,0 +1,93 @@
+//! Keeps the clients with their primary when a replica is added. The Service of a chart for one
+//! server selects all its pods, and would send every other write to the new one.
+
+use super::{ClientRouting, REQUEST_TIMEOUT, governing};
+use crate::analyze::POD_NAME_LABEL;
+use crate::analyze::facts::route::{future_pod, is_named_for_reads, is_without_writers};
+use crate::model::{Known, PodName, Rule, Service};
+use crate::phrase::{Text, text};
+use crate::plan::{Effect, ObjectRef, Step, Undo};
+use crate::planner::Situation;
+use crate::planner::parts::gitops;
+
+const KEEPS_PRIMARY: &str = "a Service that reaches only the primary must not reach a replica too";
+
+/// Plans the changes of the Services that reach only the primary, and would also select `added`.
+pub(crate) fn keep_with_primary(situation: &Situation<'_>, added: &PodName) -> ClientRouting {
+    let mut clients = ClientRouting::default();
+    // With a failover manager, clients find the primary through that, or by a label.
+    let topology = &situation.topology;
+    if !topology.has_manual_roles() || situation.is_sharded() {
+        return clients;
+    }
+    let mut primaries = topology.primaries();
+    let Some(primary) = primaries.find_map(|member| situation.pod(&member.pod)) else {
+        return clients;
+    };
+    let name = primary.name();
+    let route = match situation.routes.to(&name) {
+        Known::Value(route) => route,
+        Known::Unknown(why) => {
+            let objection = Rule::Clients.unknown(format!("Services are unknown ({why})"));
+            clients
+                .objections
+                .push(objection.requirement(KEEPS_PRIMARY));
+            return clients;
+        }
+    };
+
+    let labels = future_pod(situation.workload, added).meta.labels;
+    let would_split = |service: &&Service| {
+        service.selects_labels(&labels)
+            && !is_named_for_reads(service)
+            && !is_without_writers(service)
+    };
+    for service in route.exclusive.iter().copied().filter(would_split) {
+        let service_name = &service.meta.name;
+        if !governing::keeps_selector(situation, service, &name) {
+            clients.steps.push(select_only(service, &name));
+            clients.notes.push(manifest_note(service, &name));
+            clients
+                .objections
+                .extend(gitops::check_service_owner(service));
+        } else if !service.is_headless() {
+            let reason = format!("service/{service_name} would send writes to {added} too");
+            let fix = governing::move_writers_hint(situation, route, service, primary, None);
+            let objection = Rule::Clients.permanent(reason).requirement(KEEPS_PRIMARY);
+            clients.objections.push(objection.fix(fix));
+        } else if route.exclusive.len() == 1 {
+            // Nothing shows which of its names the clients use.
+            clients.notes.push(text!(
+                "the name {service_name} will lead to {added} too: writers must use \
+                 {name}.{service_name}"
+            ));
+        }
+    }
+    clients
+}
+
+fn select_only(service: &Service, primary: &PodName) -> Step {
+    let effect = Effect::SetServiceSelector {
+        service: ObjectRef::of(&service.meta),
+        key: POD_NAME_LABEL.to_owned(),
+        from: primary.to_string(),
+        to: primary.to_string(),
+    };
+    let undo = Undo::NotNeeded {
+        why: "it selects the same pod as before".to_owned(),
+    };
+    Step::idempotent(effect, undo, REQUEST_TIMEOUT)
+}
+
+fn manifest_note(service: &Service, primary: &PodName) -> Text {
+    let name = &service.meta.name;
+    let risk = if gitops::helm_release(service).is_some() {
+        format!("unless the chart does the same, {}", gitops::HELM_UPGRADE)
+    } else {
+        format!("if it has a manifest, add {POD_NAME_LABEL}={primary} to the selector there")
+    };
+    text!(
+        "service/{name} will select {primary} by its name, so that no write reaches a \
+         replica; {risk}"
+    )
+}
