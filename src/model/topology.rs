@@ -305,6 +305,9 @@ pub struct Member {
     pub timeline: Option<u32>,
     /// Its replication position, as the engine writes it.
     pub position: Option<String>,
+    /// The number of its keys, if the engine counts them.
+    #[serde(skip)]
+    pub keys: Option<u64>,
     /// For one of several primaries: the data that the others lack, as the object of a sentence.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unshared: Option<String>,
@@ -379,6 +382,7 @@ impl Member {
             incomplete: None,
             timeline: None,
             position: None,
+            keys: None,
             unshared: None,
             sync: None,
             configuration: None,

@@ -215,6 +215,7 @@ pub(super) fn base_member(
         sessions,
         connections: server.connections,
         position: Some(server.offset.to_string()),
+        keys: server.keys.value().copied(),
         is_empty: server.keys == Known::Value(0),
         // The offset advances only once a replica has connected.
         is_standalone: server.offset == 0

@@ -15,8 +15,11 @@ use crate::engines::redis::sentinel::MonitoredMaster;
 use crate::engines::redis::server::Server;
 use crate::engines::redis::topology::{ProbedPods, has_sentinels, read_pods};
 use crate::model::{Known, Objection, Rule};
-use crate::phrase::{kubectl, text};
+use crate::phrase::{count, kubectl, text};
 use crate::plan::{AppliedWhen, Step, Undo};
+
+/// Enough of a replication ID to tell it from that of another member.
+const SHORT_ID_CHARS: usize = 8;
 
 /// Returns the steps that are missing; `None` if a member does not respond.
 pub(in crate::engines::redis) fn repair(
@@ -106,8 +109,9 @@ pub(in crate::engines::redis) fn repair(
         if !contains(master, server) {
             let replica = &member.pod.name;
             let reason = format!(
-                "{replica} may have data that {name} does not have (replication IDs or offsets \
-                 differ)"
+                "{replica} may have data that {name} does not have ({replica}: {}; {name}: {})",
+                describe_data(server),
+                describe_data(master)
             );
             let fix = if !needs_promotion || !has_all_data(server, &probed_pods) {
                 format!("save the keys that you need from {replica} first")
@@ -194,6 +198,20 @@ fn check_monitored(to: &MemberServer, probed_pods: &ProbedPods<'_>) -> Option<Ob
             .permanent(reason)
             .requirement(requirement)
             .fix(fix),
+    )
+}
+
+/// The figures by which a person compares members: `1500 keys, offset 33309 of history 3fa2c1d0`.
+fn describe_data(server: &Server) -> String {
+    let keys = match &server.keys {
+        Known::Value(keys) => count(*keys, "key"),
+        Known::Unknown(_) => "keys unknown".to_owned(),
+    };
+    let history: String = server.replication_id.chars().take(SHORT_ID_CHARS).collect();
+    format!(
+        "{keys}, offset {} of history {}",
+        server.offset,
+        identifier(&history)
     )
 }
 

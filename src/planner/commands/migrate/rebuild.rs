@@ -13,7 +13,7 @@ use crate::analyze::facts::PodState;
 use crate::analyze::find_diverged;
 use crate::engine::Rebuild;
 use crate::model::{
-    Claim, Code, Finding, Known, Node, NodeName, Objection, PodName, Rule, Verdict,
+    Claim, Code, Finding, Known, Member, Node, NodeName, Objection, PodName, Rule, Verdict,
 };
 use crate::phrase::{Text, kubectl, list, text};
 use crate::plan::{
@@ -138,6 +138,7 @@ fn check_own_data(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Opti
     };
     let is_alone = !topology.is_peer_cluster()
         && !member.is_absent
+        && !has_history_of_primary(situation, name)
         && topology
             .members
             .iter()
@@ -159,6 +160,16 @@ fn check_own_data(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Opti
             .requirement(HAS_COPY)
             .fix(hint),
     )
+}
+
+/// Whether the primary is known to have started from the same data as a member, and not to be
+/// behind it.
+fn has_history_of_primary(situation: &Situation<'_>, name: &PodName) -> bool {
+    let topology = &situation.topology;
+    let id = topology.member(name).and_then(|own| own.system_id.as_ref());
+    let is_same = |primary: &Member| id.is_some() && primary.system_id.as_ref() == id;
+    let is_behind = |finding: &Finding| finding.code == Code::PrimaryBehind;
+    topology.primaries().any(is_same) && !topology.findings.iter().any(is_behind)
 }
 
 /// The data that only a member is known to have.

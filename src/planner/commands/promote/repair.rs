@@ -4,6 +4,8 @@
 //! It is planned from the current state, so it also repairs manual changes. The journal of an
 //! abandoned run adds its leftovers.
 
+use std::cmp::Reverse;
+
 use super::checks::check_roles_known;
 use super::phases::{Promoted, rely_on_source, rolling_back};
 use super::{Planning, Promote, fence, loss, volumes};
@@ -73,7 +75,12 @@ impl Repair {
                 .iter()
                 .any(|objection| objection.rule == Rule::Diverged);
             let is_refused = !request.overrides.remaining(objections).is_empty();
-            ranked.push(([is_refused, loses_role, loses_data], repair));
+            // Histories that cannot be compared leave the amount of data.
+            let keys = situation.topology.member(&member).and_then(|one| one.keys);
+            ranked.push((
+                ([is_refused, loses_role, loses_data], Reverse(keys)),
+                repair,
+            ));
         }
         let best = ranked.into_iter().min_by_key(|(rank, _)| *rank);
         Ok(best.map(|(_, repair)| repair))
