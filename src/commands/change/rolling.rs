@@ -482,7 +482,12 @@ impl Rolling<'_> {
             } else {
                 " and their template"
             };
-            return Ok(text!("the PVCs{template} have {}", storage.volume));
+            let whose = if situation.statefulsets().count() > 1 {
+                format!(" of statefulset/{}", storage.set)
+            } else {
+                String::new()
+            };
+            return Ok(text!("the PVCs{whose}{template} have {}", storage.volume));
         }
 
         let mut members = situation

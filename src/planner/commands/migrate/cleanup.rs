@@ -7,9 +7,9 @@ use jiff::Timestamp;
 use crate::analyze::facts::PodState;
 use crate::model::{
     Claim, ClaimName, ClaimReference, Code, Node, NodeName, Objection, ObjectionKind, Overrides,
-    Pod, PodName, RETAINED_LABEL, Resource, RetainedData, Rule, SavedCopy, Volume,
+    Pod, PodName, RETAINED_LABEL, Resource, RetainedData, Rule, SavedCopy, Volume, Workload,
 };
-use crate::phrase::{Text, bytes, count, duration, kubectl, text};
+use crate::phrase::{Text, bytes, count, duration, kubectl, list, text};
 use crate::plan::{
     AppliedWhen, Check, Confirmation, Effect, Goal, MemberIs, NodeIs, ObjectRef, Phase, Plan,
     RolesHave, RunId, Step, Timeout, Undo, VolumeIs, When,
@@ -49,7 +49,12 @@ pub struct Cleanup {
 /// The members of the StatefulSet, also removed ones, that have old volumes or an out-of-service
 /// taint.
 pub fn members_with_leftovers(situation: &Situation<'_>, request: &Cleanup) -> Vec<PodName> {
-    let set = situation.workload;
+    let mut members = leftovers_in(situation, situation.workload);
+    members.retain(|pod| request.member.as_ref().is_none_or(|only| only == pod));
+    members
+}
+
+fn leftovers_in(situation: &Situation<'_>, set: &Workload) -> Vec<PodName> {
     let snapshot = situation.snapshot;
     let of_claims = snapshot
         .volumes
@@ -67,10 +72,27 @@ pub fn members_with_leftovers(situation: &Situation<'_>, request: &Cleanup) -> V
     let has_leftovers = |pod: &PodName| {
         !old_volumes(situation, pod).is_empty() || !tainted_nodes(situation, pod).is_empty()
     };
-    members
-        .filter(|pod| request.member.as_ref().is_none_or(|only| only == pod))
-        .filter(has_leftovers)
-        .collect()
+    members.filter(has_leftovers).collect()
+}
+
+/// Names the other StatefulSets of the database that need a cleanup of their own.
+fn other_sets_notes(situation: &Situation<'_>) -> Vec<Text> {
+    let mut notes = Vec::new();
+    for set in situation.statefulsets() {
+        let members = leftovers_in(situation, set);
+        if set.meta.uid != situation.workload.meta.uid && !members.is_empty() {
+            let cleanup = kubectl(
+                "stateful cleanup sts/{} -n {}",
+                &[&set.meta.name, &set.meta.namespace],
+            );
+            notes.push(text!(
+                "what runs have left of {} stays until {}",
+                list(&members),
+                cleanup
+            ));
+        }
+    }
+    notes
 }
 
 /// Plans the deletion of the volumes that migrations and rebuilds have kept, and the removal of
@@ -101,6 +123,9 @@ pub fn cleanup(
     let mut objections: Vec<Objection> = gaps.map(access::not_read).collect();
     let mut steps = Vec::new();
     let mut notes = Vec::new();
+    if request.member.is_none() {
+        notes.extend(other_sets_notes(situation));
+    }
     let mut contents = Vec::new();
     let mut saved = SavedCopy::all(situation.snapshot, situation.workload);
     saved.retain(|copy| {
@@ -305,7 +330,9 @@ fn check_only_primary(
 /// provisioner, which deletes it once it is detached.
 fn old_volumes<'a>(situation: &Situation<'a>, member: &PodName) -> Vec<&'a Volume> {
     let mut volumes = situation.retained_volumes(member);
-    let own_claims = situation.snapshot.own_claims(situation.workload, member);
+    let own_claims = situation
+        .snapshot
+        .own_claims(situation.set_of(member.as_str()), member);
     // A fenced volume whose PVC was deleted.
     let is_orphaned = |volume: &&Volume| {
         let is_own = |claim: &ClaimReference| {

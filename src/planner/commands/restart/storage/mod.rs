@@ -8,7 +8,7 @@ mod fit;
 
 use super::{Action, Restart, Schedule};
 use crate::model::{Claim, ClaimTemplate, Objection, PodName, Rule};
-use crate::phrase::{Text, list, quantity, text};
+use crate::phrase::{Text, kubectl, list, quantity, text};
 use crate::plan::{RestartKind, StorageChange};
 use crate::planner::Situation;
 use crate::planner::parts::objections::{
@@ -159,6 +159,46 @@ pub(in crate::planner) fn outline(
     Ok(Schedule { actions, accepted })
 }
 
+/// Names the other StatefulSets of the database that keep smaller volumes: a failover may put the
+/// primary there.
+fn other_sets_notes(
+    situation: &Situation<'_>,
+    kind: RestartKind,
+    storage: &StorageChange,
+) -> Vec<Text> {
+    let (RestartKind::Expansion, Some(bytes)) = (kind, storage.volume.bytes) else {
+        return Vec::new();
+    };
+    let mut notes = Vec::new();
+    for set in situation.statefulsets() {
+        // Of several templates, only the one with the same name has the same files.
+        let mut templates = set.claim_templates.iter();
+        let counterpart = templates.find(|template| {
+            set.claim_templates.len() == 1 || template.name == storage.volume.template
+        });
+        if let Some(template) = counterpart
+            && set.name() != storage.set
+            && template.size_bytes < Some(bytes)
+        {
+            let resize = kubectl(
+                "stateful resize sts/{} --pvc {} --size {} -n {}",
+                &[
+                    &set.meta.name,
+                    &template.name,
+                    &quantity(bytes),
+                    &set.meta.namespace,
+                ],
+            );
+            notes.push(text!(
+                "{} of the same database keeps smaller volumes until {}",
+                set.display(),
+                resize
+            ));
+        }
+    }
+    notes
+}
+
 /// What the user must know or do after a change of the volumes.
 pub fn storage_notes(
     situation: &Situation<'_>,
@@ -178,6 +218,7 @@ pub fn storage_notes(
     let mut notes: Vec<Text> = skipped
         .map(|claim| text!("the orphaned pvc/{} is not changed", claim.meta.name))
         .collect();
+    notes.extend(other_sets_notes(situation, kind, storage));
     if kind == RestartKind::Migration {
         let finish = situation.cleanup_command();
         notes.push(text!("old volumes are kept until {}", finish));
