@@ -30,6 +30,7 @@ mod failover_faults;
 mod galera;
 mod kafka;
 mod layouts;
+mod life;
 mod lost_primary;
 mod migrate;
 mod migrate_after;
