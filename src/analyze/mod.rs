@@ -22,7 +22,7 @@ use crate::model::{
     Topology, Uid, Workload, Writes,
 };
 use facts::context::{DatabaseContext, SetContext};
-pub use facts::grouping::{group_all, group_by_links, group_by_objects};
+pub use facts::grouping::{group_all, group_by_links, group_by_objects, possible_followers};
 use facts::index::Index;
 use facts::leadership::ReplicationState;
 pub(crate) use facts::leadership::find_diverged;

@@ -6,8 +6,8 @@ use std::ops::Deref;
 use k8s_openapi::Metadata;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{
-    ConfigMap, ContainerState, ContainerStateTerminated, Node, ObjectReference, PersistentVolume,
-    PersistentVolumeClaim, Pod, PodCondition, Taint,
+    ConfigMap, ContainerState, ContainerStateTerminated, ContainerStatus, Node, ObjectReference,
+    PersistentVolume, PersistentVolumeClaim, Pod, PodCondition, Taint,
 };
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
@@ -226,15 +226,40 @@ impl Stored<Pod> {
         }
     }
 
-    /// The state of the container that it was created for. Admission may have added others, which
+    /// The status of the container that it was created for. Admission may have added others, which
     /// can run for ever.
-    pub(crate) fn main_container_state(&self) -> Option<&ContainerState> {
+    fn main_container_status(&self) -> Option<&ContainerStatus> {
         let mut statuses = self.status.as_ref()?.container_statuses.iter().flatten();
         let main = self.annotation(DEFAULT_CONTAINER);
-        statuses
-            .find(|status| main.is_none_or(|name| status.name == name))?
-            .state
+        statuses.find(|status| main.is_none_or(|name| status.name == name))
+    }
+
+    pub(crate) fn main_container_state(&self) -> Option<&ContainerState> {
+        self.main_container_status()?.state.as_ref()
+    }
+
+    pub(crate) fn runs_main_container(&self) -> bool {
+        self.main_container_state()
+            .is_some_and(|state| state.running.is_some())
+    }
+
+    pub(crate) fn main_container_restarts(&self) -> i32 {
+        self.main_container_status()
+            .map_or(0, |status| status.restart_count)
+    }
+
+    pub(crate) fn restarts_on_failure(&self) -> bool {
+        let policy = self
+            .spec
             .as_ref()
+            .and_then(|one| one.restart_policy.as_deref());
+        policy == Some("OnFailure")
+    }
+
+    /// The end of that container before its last restart.
+    pub(crate) fn main_container_last_end(&self) -> Option<&ContainerStateTerminated> {
+        let state = self.main_container_status()?.last_state.as_ref()?;
+        state.terminated.as_ref()
     }
 
     /// The end of that container, with its exit code and its message.

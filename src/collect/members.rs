@@ -12,7 +12,7 @@ use itertools::Itertools;
 
 use super::probes::{PendingProbe, SharedTimeout, is_node_down, send_probes};
 use super::{Collected, Probing, ReadRequest, read_recipients, shared_passwords};
-use crate::analyze::{Criteria, group_by_links};
+use crate::analyze::{Criteria, group_by_links, possible_followers};
 use crate::cluster::{Cluster, ClusterError};
 use crate::engine::{
     FirstLogin, accounts_differ, inner_mounts, remove_changing_accounts, separate_configurations,
@@ -83,6 +83,13 @@ pub async fn probe_members(
         snapshot.skip_oversized();
 
         let is_queried = |set: &Workload| queried.contains(&set.meta.uid);
+        if snapshot.workloads.iter().all(is_queried) {
+            let possible = possible_followers(snapshot, unselected, &criteria);
+            let is_next = |set: &mut Workload| possible.contains(&set.meta.uid) && !is_queried(set);
+            snapshot
+                .workloads
+                .extend(unselected.extract_if(.., is_next));
+        }
         if snapshot.workloads.iter().all(is_queried) {
             break;
         }

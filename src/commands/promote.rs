@@ -177,6 +177,11 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         }
         Choice::Method(method) => {
             command.require_named_journal(&method, args.run.as_deref())?;
+            if situation.topology.primaries().count() != 1 && !situation.is_sharded() {
+                let ui = &context.ui;
+                let table = view::candidates::members(&situation.topology, &ui.stderr_screen());
+                ui.print_stderr(&format!("{table}\n"));
+            }
             let build_plan = async || command.plan_again(&method, requested).await;
             change
                 .plan_and_run(workload, &request.overrides, build_plan)
@@ -551,6 +556,7 @@ impl PromoteCommand<'_> {
             .or_else(|| eligible.first().map(|candidate| candidate.row.pod.clone()));
         ui.print_stderr(&view::candidates::candidates(
             &found,
+            &situation.topology,
             chosen.as_ref().map(PodName::as_str),
             &ui.stderr_screen(),
         ));

@@ -1,13 +1,15 @@
 //! Addition of a member: the types that engines share.
 
+use itertools::Itertools;
+
 use super::voting_group::non_member_finding;
-use super::{Engine, MemberServer, ProbeAnswers};
+use super::{Engine, HelperTask, MemberServer, ProbeAnswers};
 use crate::model::{
     Change, ClaimPolicy, Code, Command, ContainerName, Finding, Objection, Pod, PodName, Severity,
-    Variant, Workload,
+    Uid, Variant, Workload,
 };
 use crate::phrase::{kubectl, text};
-use crate::plan::Step;
+use crate::plan::{Check, ObjectRef, RolesHave, SetHas, Step};
 
 /// The addition of a member.
 pub struct AdditionRequest<'a> {
@@ -27,10 +29,40 @@ pub struct AdditionRequest<'a> {
     pub launch_settings: &'a [String],
 }
 
+impl AdditionRequest<'_> {
+    /// The server of the new member. Its pod has no uid yet: its PVCs identify it.
+    pub(crate) fn server(&self) -> MemberServer {
+        let pod = ObjectRef {
+            name: self.name.to_string(),
+            uid: Uid::default(),
+        };
+        MemberServer {
+            pod,
+            container: self.container.clone(),
+            host: None,
+        }
+    }
+
+    /// The checks that its pod is ready, and that `primary` still is the primary.
+    pub(crate) fn has_started(&self, primary: &MemberServer) -> Vec<Check> {
+        let before = self.workload.replicas.saturating_add(self.added_before);
+        vec![
+            Check::Set(SetHas::ReadyPods(before.saturating_add(1))),
+            Check::Roles(RolesHave::Primary(primary.name())),
+        ]
+    }
+
+    /// The only primary.
+    pub(crate) fn primary(&self, answers: &ProbeAnswers<'_>) -> Option<&MemberServer> {
+        let primary = answers.topology.primaries().exactly_one().ok()?;
+        self.servers.iter().find(|one| one.name() == primary.pod)
+    }
+}
+
 /// Whether a member can start on its orphaned PVCs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum OldVolume {
-    /// It catches up with the other members.
+    /// It catches up with the other members, or the steps of the addition find out that it cannot.
     CatchesUp,
     /// It must start empty, for this reason.
     Stale(String),
@@ -50,6 +82,8 @@ pub struct Addition {
     pub is_cloned_by_template: bool,
     /// Steps before its pod is created.
     pub before: Vec<Step>,
+    /// The helper pod that then reads the old data, and fails unless that can catch up.
+    pub inspection: Option<HelperTask>,
     /// Steps after its pod is created.
     pub after: Vec<Step>,
     /// The engine's own command, if a person may have to add the member.
@@ -64,9 +98,16 @@ impl Addition {
             old_volume,
             is_cloned_by_template: false,
             before: Vec::new(),
+            inspection: None,
             after: Vec::new(),
             manual_command: None,
         }
+    }
+
+    /// An addition of which nothing is known but that its pod template must make the member join.
+    pub(crate) fn by_template() -> Self {
+        let why = "it is unknown whether that data can catch up";
+        Self::new(OldVolume::Unknown(why.to_owned()))
     }
 
     /// Adds a reason not to add the member.
@@ -134,9 +175,6 @@ impl AdditionMethod {
         answers: &ProbeAnswers<'_>,
         request: &AdditionRequest<'_>,
     ) -> Addition {
-        let unknown = Addition::new(OldVolume::Unknown(format!(
-            "it is unknown whether {title} can use old data"
-        )));
         let lists_only_pods = answers
             .topology
             .members_without_pod
@@ -146,11 +184,11 @@ impl AdditionMethod {
             Joining::Steps(plan) => plan(answers, request),
             Joining::Template(check) => check(answers, request)
                 .into_iter()
-                .fold(unknown, Addition::refuse),
+                .fold(Addition::by_template(), Addition::refuse),
             Joining::TemplateOnEmptyVolume if lists_only_pods => Addition::new(OldVolume::Stale(
                 format!("a removed member of {title} can rejoin only with an empty volume"),
             )),
-            Joining::TemplateOnEmptyVolume => unknown,
+            Joining::TemplateOnEmptyVolume => Addition::by_template(),
         }
     }
 }

@@ -181,6 +181,11 @@ impl Fingerprint {
         variables: &[],
     };
 
+    /// Whether a container has the image of the server, and not that of a tool for it.
+    pub(crate) fn has_server_image(&self, container: &ContainerSpec) -> bool {
+        self.has_image(container) && !self.names_tool(&split_name(container.image_base()))
+    }
+
     fn has_image(&self, container: &ContainerSpec) -> bool {
         let image = container.image_base();
         self.images.contains(&image)

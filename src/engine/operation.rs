@@ -20,6 +20,9 @@ pub(crate) struct Operations {
     /// Those that run the server itself in a helper pod, each with the text that it logs when the
     /// work is done. Their commands may begin with assignments of variables.
     pub(crate) servers: &'static [(Definition, &'static str)],
+    /// Whether the other members accept the helper pod of an operation only under the DNS name of
+    /// its member.
+    pub(crate) needs_member_name: fn(&Operation) -> bool,
     /// Returns the lookup that must precede an operation, if any.
     pub(crate) lookup: fn(&Operation) -> Option<Lookup>,
 }
@@ -31,6 +34,7 @@ impl Operations {
         cleanups: &[],
         slow: &[],
         servers: &[],
+        needs_member_name: |_| false,
         lookup: |_| None,
     };
 }

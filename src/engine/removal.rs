@@ -53,6 +53,8 @@ pub struct RemovalRequest<'a> {
     pub container: Option<ContainerName>,
     /// The remaining pods, each with the container in which to run commands, if known.
     pub remaining: Vec<(&'a Pod, Option<ContainerName>)>,
+    /// Those of the `remaining` members that the same plan removes afterwards.
+    pub removed_later: Vec<PodName>,
     /// The limit for moving its data to the remaining members, in bytes per second.
     pub throttle: Option<u64>,
 }
@@ -166,6 +168,8 @@ pub struct Removal {
     pub after: Vec<Step>,
     /// The amount of data that moves to the remaining members, in bytes; `None` if none does.
     pub bytes_to_move: Option<Known<u64>>,
+    /// How many of those bytes each remaining member gets, if the plan decides that.
+    pub shares: Option<std::collections::BTreeMap<PodName, u64>>,
     /// Whether the member is drained before its pod is deleted, so that its volume has no data
     /// left.
     pub drains_data: bool,

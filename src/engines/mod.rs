@@ -38,7 +38,7 @@ use crate::plan::Operation;
 pub use generic::hooks::{hook_argv, is_hook, remove_probe_hooks};
 pub use postgres::{pgbouncer, pgpool};
 pub use redact::redact;
-pub(crate) use redis::{has_withheld_password, password_probe, runs_sentinel};
+pub(crate) use redis::{has_withheld_password, only_sentinel, password_probe, runs_sentinel};
 
 /// All engines, in the order of recognition. `generic` accepts every workload and is last.
 pub const ENGINES: &[&Engine] = &[
@@ -231,6 +231,11 @@ pub fn awaited_log(operation: &Operation) -> Option<&'static str> {
         .flat_map(|all| all.servers)
         .find(|(server, _)| server.name == operation.name)
         .map(|(_, text)| *text)
+}
+
+/// See [`Operations::needs_member_name`].
+pub(crate) fn needs_member_name(operation: &Operation) -> bool {
+    operations().any(|all| (all.needs_member_name)(operation))
 }
 
 /// Whether an operation only reverts a preparation of a promotion, and changes neither roles nor

@@ -344,6 +344,47 @@ impl Code {
                 | Self::NotRead
         )
     }
+
+    /// Whether it can end without a person: when a pod has started, a member has caught up, or a
+    /// run has finished.
+    pub fn may_pass(self) -> bool {
+        matches!(
+            self,
+            Self::NodeNotReady
+                | Self::ClaimPending
+                | Self::ResizePending
+                | Self::VolumeNotAttached
+                | Self::PodPending
+                | Self::PodStuckTerminating
+                | Self::PodRestarting
+                | Self::PodNotReady
+                | Self::PodMissing
+                | Self::ControllerBehind
+                | Self::NetworkPartition
+                | Self::TwoPrimaries
+                | Self::NoPrimary
+                | Self::ReplicaDisconnected
+                | Self::LagHigh
+                | Self::SyncStandbyMissing
+                | Self::MemberDown
+                | Self::MembersChanging
+                | Self::MemberNotServing
+                | Self::SchemaDisagreement
+                | Self::DataUnserved
+                | Self::ShardsUnassigned
+                | Self::UnderReplicated
+                | Self::MinReplicasUnmet
+                | Self::SentinelQuorum
+                | Self::SentinelWrongMaster
+                | Self::SentinelDisconnected
+                | Self::SlotsUnserved
+                | Self::WritesUnrouted
+                | Self::WritesDown
+                | Self::UnfinishedRun
+                | Self::ProbeFailed
+                | Self::NotRead
+        )
+    }
 }
 
 /// Distinguishes findings of one code that have other causes or remedies. Unlike the code, it is

@@ -97,8 +97,6 @@ rules! {
     // Templates
     Rollout: "all pods must have the same revision";
     Canary allow Crash: "the new revision must not harm other members";
-    Downgrade allow Crash: "the previous image must be able to read the data that the new one has \
-                            written";
     OldNames allow Downtime: "the members must find each other; with an override, no pod restarts \
         now, and replication stops during the upgrade";
     Resources: "CPU and memory must be resizable in place";
@@ -106,7 +104,7 @@ rules! {
 
     // The health of the members
     NotReady: "all remaining members must be ready";
-    MovedUnready allow Crash: "only a ready member can be migrated";
+    MovedUnready allow Downtime: "only a ready member can be migrated";
     AlreadyDown: "a member that is down cannot be stopped";
     LowerOrdinals: "the member must get a new pod";
     MemberDown: "all members must be ready and in sync first";
@@ -199,7 +197,6 @@ rules! {
     NewCluster: "a new member must not start a cluster of its own";
     SelfJoin allow SplitBrain: "a new member must join the others";
     StaleVolume: "a member must be able to catch up from its old data";
-    OldData allow SplitBrain: "a member must be able to catch up from its old data";
     EmptyPrimary allow DataLoss: "it must start with all data; replicas would discard theirs";
     AllData allow DataLoss: "at least one member must keep the data";
     Ephemeral allow DataLoss: "only the data on PVCs outlasts a pod";

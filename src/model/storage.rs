@@ -90,6 +90,8 @@ pub enum RetainedData {
     Replaced,
     /// The data of an adoption that was undone after its former PVC was deleted.
     Adopted,
+    /// A database without tables, which an adoption has replaced.
+    Empty,
     /// Data that the current volume of the member may lack.
     Unique,
 }
@@ -115,6 +117,7 @@ impl RetainedData {
                 Self::Rescued,
                 Self::Replaced,
                 Self::Adopted,
+                Self::Empty,
             ]
             .into_iter()
             .find(|data| Some(data.word()) == word)
@@ -171,6 +174,7 @@ impl RetainedData {
                     .to_owned()
             }
             Self::Adopted => format!("the data that {member} had adopted before an undo"),
+            Self::Empty => format!("the database without tables that {member} had before `adopt`"),
             Self::Unique => format!("data of {member} that its current volume may lack"),
         }
     }

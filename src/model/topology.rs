@@ -305,6 +305,9 @@ pub struct Member {
     pub timeline: Option<u32>,
     /// Its replication position, as the engine writes it.
     pub position: Option<String>,
+    /// The ID of the history in which `position` counts, if that is not `system_id`.
+    #[serde(skip)]
+    pub history_id: Option<String>,
     /// The number of its keys, if the engine counts them.
     #[serde(skip)]
     pub keys: Option<u64>,
@@ -327,6 +330,9 @@ pub struct Member {
     /// The directory of its data, if the server reports that.
     #[serde(skip)]
     pub data_directory: Option<String>,
+    /// The directories elsewhere that have a part of its data, such as its WAL or a tablespace.
+    #[serde(skip)]
+    pub linked_directories: Vec<String>,
     /// The file to which it saves its data, if it serves that from memory.
     #[serde(skip)]
     pub snapshot_file: Option<String>,
@@ -360,6 +366,14 @@ pub struct Member {
 }
 
 impl Member {
+    /// The directory in which its server keeps its data.
+    pub fn directory(&self) -> Option<&str> {
+        match &self.snapshot_file {
+            Some(file) => std::path::Path::new(file).parent()?.to_str(),
+            None => self.data_directory.as_deref(),
+        }
+    }
+
     /// Creates a member whose state is unknown.
     pub fn unknown(pod: PodName, why: &str) -> Self {
         Self {
@@ -382,6 +396,7 @@ impl Member {
             incomplete: None,
             timeline: None,
             position: None,
+            history_id: None,
             keys: None,
             unshared: None,
             sync: None,
@@ -390,6 +405,7 @@ impl Member {
             connections: None,
             system_id: None,
             data_directory: None,
+            linked_directories: Vec::new(),
             snapshot_file: None,
             older_directory: None,
             is_standalone: false,

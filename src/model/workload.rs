@@ -442,6 +442,11 @@ pub struct ContainerSpec {
     /// The options of etcd for the TLS between its members, without their prefix `--peer-`:
     /// `cert-file=/tls/peer.crt`.
     pub peer_options: Vec<String>,
+    /// The values of the options of etcd that decide how a client connects, by their names without
+    /// dashes: `listen-client-urls`, `cert-file` and `key-file`.
+    pub client_options: BTreeMap<String, String>,
+    /// Whether its command starts a Redis Sentinel, and no server.
+    pub starts_sentinel: bool,
     /// Whether the arguments of Redis are known to have neither `masterauth` nor `masteruser`.
     pub omits_replication_login: bool,
     pub max_connections: Option<super::ConnectionsArgument>,

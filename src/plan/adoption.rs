@@ -49,6 +49,9 @@ pub enum AdoptionStage {
         to: Option<ObjectRef>,
         /// The request of the new PVC.
         bytes: Option<u64>,
+        /// Whether a step has found that `from` has only an empty database.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        is_empty: bool,
     },
 }
 

@@ -40,7 +40,7 @@ pub use commands::{adopt, debug, drain, session};
 pub use parts::gitops::rollout_freeze_note;
 pub use parts::hold::{has_node_of_its_own, why_pod_must_be_replaced};
 pub use parts::pooler::can_pause_clients;
-pub use parts::rejoined::out_of_sync;
+pub use parts::rejoined::{is_locked_out, out_of_sync};
 pub use parts::stop::{outage_note, redundancy_note};
 pub use parts::verified::{require_verified_engine, unverified_objection};
 pub use runs::checks::{

@@ -30,7 +30,7 @@ pub struct Situation<'a> {
     pub(super) database: Facts,
     pub(super) nodes: NodeIndex<'a>,
     pub(super) routes: Routes<'a>,
-    pub(super) topology: Topology,
+    pub(crate) topology: Topology,
     pub(super) engine: &'static Engine,
     /// The container given with `--container`.
     pub(super) container: Option<&'a str>,
@@ -623,6 +623,7 @@ impl<'a> Situation<'a> {
             .collect();
         let container = self.pod(member).and_then(|pod| self.container(pod));
         RemovalRequest {
+            removed_later: Vec::new(),
             workload: self.workload,
             name: member.clone(),
             container,

@@ -3,12 +3,20 @@
 use super::style::{BAD, DIM, GOOD, HEADLINE, PLAIN};
 use super::table::{self, Cell, Column, OPTIONAL_RANK};
 use super::{Layout, Screen};
-use crate::model::{Known, Objection, PodName, SyncState};
+use crate::model::{Known, Member, Objection, PodName, SyncState, Topology};
 use crate::phrase;
 use crate::planner::{Candidate, Position, Source};
 
+/// The end of an ID that is enough to tell two of them apart.
+const ID_LENGTH: usize = 8;
+
 /// Writes the candidates and marks `chosen`.
-pub fn candidates(found: &[Candidate], chosen: Option<&str>, screen: &Screen) -> String {
+pub fn candidates(
+    found: &[Candidate],
+    topology: &Topology,
+    chosen: Option<&str>,
+    screen: &Screen,
+) -> String {
     let column = |title, rank, cell: &dyn Fn(&Candidate) -> Cell| Column {
         title,
         rank,
@@ -22,12 +30,7 @@ pub fn candidates(found: &[Candidate], chosen: Option<&str>, screen: &Screen) ->
             )
         }),
         column("LAG", 0, &lag),
-        column("TIMELINE", 3, &|candidate| {
-            candidate
-                .row
-                .timeline
-                .map_or_else(Cell::none, |line| Cell::new(line.to_string()))
-        }),
+        column("TIMELINE", 3, &|candidate| optional(candidate.row.timeline)),
         column("SYNC", OPTIONAL_RANK, &|candidate| {
             candidate.row.sync.map_or_else(Cell::none, sync)
         }),
@@ -47,7 +50,67 @@ pub fn candidates(found: &[Candidate], chosen: Option<&str>, screen: &Screen) ->
         }),
         column("ELIGIBLE", 0, &eligibility),
     ];
+    // Without a primary there is no lag, and the candidates are compared with each other.
+    let members: Option<Vec<&Member>> = found
+        .iter()
+        .map(|candidate| topology.member(&candidate.row.pod))
+        .collect();
+    if let Some(members) = members
+        && topology.primaries().next().is_none()
+        && members.iter().any(|member| member.position.is_some())
+    {
+        columns.splice(1..2, figures(&members));
+    }
     write(&mut columns, screen)
+}
+
+/// Writes the members side by side, where one of them must become or stay the only primary.
+pub fn members(topology: &Topology, screen: &Screen) -> String {
+    let members: Vec<&Member> = topology.members.iter().collect();
+    let role = |member: &Member| match &member.role {
+        Known::Value(role) => Cell::new(role.word()),
+        Known::Unknown(_) => Cell::unknown(),
+    };
+    let timeline = |member: &Member| optional(member.timeline);
+    let mut columns = vec![
+        member_column("MEMBER", 0, &members, |one| Cell::new(one.pod.as_str())),
+        member_column("ROLE", 0, &members, role),
+    ];
+    columns.extend(figures(&members));
+    columns.push(member_column("TIMELINE", 3, &members, timeline));
+    write(&mut columns, screen)
+}
+
+/// The position, the amount of data and the identity of each member.
+fn figures(members: &[&Member]) -> [Column; 3] {
+    let identity = |member: &Member| {
+        let id = member.history_id.as_ref().or(member.system_id.as_ref());
+        optional(id.map(|id| {
+            let skipped = id.chars().count().saturating_sub(ID_LENGTH);
+            id.chars().skip(skipped).collect::<String>()
+        }))
+    };
+    [
+        member_column("POSITION", 1, members, |one| {
+            optional(one.position.as_ref())
+        }),
+        member_column("KEYS", 1, members, |one| optional(one.keys)),
+        member_column("IDENTITY", 2, members, identity),
+    ]
+}
+
+fn member_column(
+    title: &'static str,
+    rank: u8,
+    members: &[&Member],
+    cell: impl Fn(&Member) -> Cell,
+) -> Column {
+    let cells = members.iter().map(|member| cell(member)).collect();
+    Column { title, rank, cells }
+}
+
+fn optional(value: Option<impl ToString>) -> Cell {
+    value.map_or_else(Cell::none, |value| Cell::new(value.to_string()))
 }
 
 fn write(columns: &mut Vec<Column>, screen: &Screen) -> String {

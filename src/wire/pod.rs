@@ -475,6 +475,15 @@ impl From<Container> for model::ContainerSpec {
             omits_replication_login: super::redis_arguments::omit_replication_login(
                 &words().collect::<Vec<_>>(),
             ),
+            starts_sentinel: super::redis_arguments::start_only_sentinel(
+                &words().collect::<Vec<_>>(),
+            ),
+            client_options: ["listen-client-urls", "cert-file", "key-file"]
+                .into_iter()
+                .filter_map(|name| {
+                    Some((name.to_owned(), option(&format!("--{name}"))?.to_owned()))
+                })
+                .collect(),
             peer_options: words()
                 .filter_map(|word| word.strip_prefix("--peer-"))
                 .map(str::to_owned)

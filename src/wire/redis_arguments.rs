@@ -36,6 +36,23 @@ pub(super) fn omit_replication_login(words: &[&str]) -> bool {
     true
 }
 
+/// Whether the words of `command` and `args` start a sentinel, and no server beside it.
+pub(super) fn start_only_sentinel(words: &[&str]) -> bool {
+    let count = |endings: &[&str]| {
+        let has_ending = |word: &&&str| endings.iter().any(|ending| word.ends_with(ending));
+        words.iter().filter(has_ending).count()
+    };
+    let by_option = count(&["--sentinel"]);
+    let by_program = count(&["redis-sentinel", "valkey-sentinel"]);
+    // A host may be called redis-sentinel too, so a start script that runs no server proves
+    // nothing.
+    let is_program = words.iter().enumerate().any(|(position, word)| {
+        word.ends_with("-sentinel") && (position == 0 || words[position - 1] == "exec")
+    });
+    (by_option > 0 || (by_program > 0 && is_program))
+        && count(&["redis-server", "valkey-server"]) <= by_option
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -54,6 +71,21 @@ mod tests {
         ] {
             let words: Vec<&str> = line.split_whitespace().collect();
             assert_eq!(omit_replication_login(&words), is_omitted, "{line}");
+        }
+    }
+
+    #[test]
+    fn a_command_starts_only_a_sentinel_unless_it_may_start_a_server() {
+        for (command, expected) in [
+            ("redis-sentinel /etc/sentinel.conf", true),
+            ("sh -c cp a b && exec /usr/bin/valkey-sentinel b", true),
+            ("redis-server /etc/sentinel.conf --sentinel", true),
+            ("sh -c redis-server a & redis-server b --sentinel", false),
+            ("sh -c redis-server a & exec redis-sentinel b", false),
+            ("/start.sh --ask redis-sentinel", false),
+        ] {
+            let words: Vec<&str> = command.split(' ').collect();
+            assert_eq!(start_only_sentinel(&words), expected, "{command}");
         }
     }
 }

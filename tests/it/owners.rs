@@ -134,7 +134,7 @@ fn managers_are_detected_and_reported_with_an_alternative() {
     by-kustomize: Flux (label kustomize.toolkit.fluxcd.io/name=apps)
       smaller  refused; change the source of kustomization/apps (--allow revert)
     cache-redis-node: Helm (label app.kubernetes.io/managed-by=Helm)
-      smaller  planned; Helm scales it up to 3 again with the next upgrade, unless replica.replicaCount in the values of release cache is changed to 2
+      smaller  planned; Helm reverts this with the next upgrade, unless replica.replicaCount in the values of release cache has the value 2
     copied-along: no manager
       smaller  planned
     events-server: RabbitMQ cluster operator (owner RabbitmqCluster events)
@@ -158,11 +158,11 @@ fn managers_are_detected_and_reported_with_an_alternative() {
       smaller  refused; change spec.instances of innodbcluster/orders
       primary  the operator has no switchover, and follows the group: `kubectl exec {candidate} -n {namespace} -c mysql -- mysql -ulocalroot -e 'SELECT group_replication_set_as_primary(@@server_uuid)'`
     own-chart: Helm (label app.kubernetes.io/managed-by=Helm)
-      smaller  planned; Helm scales it up to 3 again with the next upgrade, unless its number of replicas in the values of release own is changed to 2
+      smaller  planned; Helm reverts this with the next upgrade, unless its number of replicas in the values of release own has the value 2
     pg-postgresql-read: Helm (label app.kubernetes.io/managed-by=Helm)
-      smaller  planned; Helm scales it up to 3 again with the next upgrade, unless readReplicas.replicaCount in the values of release pg is changed to 2
+      smaller  planned; Helm reverts this with the next upgrade, unless readReplicas.replicaCount in the values of release pg has the value 2
     rendered: Helm (label heritage=Helm)
-      smaller  planned; Helm scales it up to 3 again with the next upgrade, unless replicas in the values of its chart is changed to 2
+      smaller  planned; Helm reverts this with the next upgrade, unless replicas in the values of its chart has the value 2
     stolon-keeper: stolon (label component=stolon-keeper)
       smaller  planned
       primary  run `stolonctl failkeeper KEEPER` to promote another keeper
@@ -170,7 +170,7 @@ fn managers_are_detected_and_reported_with_an_alternative() {
       smaller  refused; change spec.replicas of mariadb/wallet
       primary  `kubectl patch mariadb wallet -n {namespace} --type merge -p '{"spec":{"replication":{"primary":{"podIndex":{ordinal}}}}}'`; with Galera, write galera for replication
     yb-tserver: Helm (label app.kubernetes.io/managed-by=Helm)
-      smaller  planned; Helm scales it up to 3 again with the next upgrade, unless replicas.tserver in the values of release yb is changed to 2
+      smaller  planned; Helm reverts this with the next upgrade, unless replicas.tserver in the values of release yb has the value 2
     "#);
 }
 
@@ -180,8 +180,8 @@ fn the_plan_warns_that_gitops_reverts_it() {
         .into_iter()
         .find(|set| set.meta.name == "by-argo")
         .unwrap();
-    let note = "planned; Argo CD scales it up to 3 again, unless the source of application shop is \
-                changed to 2";
+    let note = "planned; Argo CD reverts this, unless the source of application shop has the \
+                value 2";
     assert_eq!(
         describe_scale_down(&snapshot_like(&argo), &[Allow::Revert]),
         note

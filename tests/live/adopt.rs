@@ -88,6 +88,27 @@ fn a_member_with_a_pending_pvc_gets_a_released_volume() {
 }
 
 #[test]
+fn the_replaced_volume_needs_an_override_only_if_it_has_a_table() {
+    let namespace = seeded("adopt-empty");
+    uninstall(&namespace);
+    let install = |claim: &str| {
+        let manifest = workload("postgres-alone").replace("db-data", claim);
+        namespace.start(&manifest, "db", 1);
+    };
+    install("first");
+    adopt(&namespace, &["pvc/db-data"]);
+    namespace.kubectl(&["delete", "pvc", "db-data"]).ok();
+    namespace.changes(&["cleanup", "db", "--yes"]);
+    proves("the empty volume is deleted as typed");
+
+    uninstall(&namespace);
+    install("second");
+    namespace.sql("db-0", "CREATE TABLE other ()");
+    adopt(&namespace, &["pvc/first"]);
+    namespace.refuses(&["cleanup", "db", "--yes"], &["--allow data-loss"]);
+}
+
+#[test]
 fn a_moved_data_directory_is_adopted_from_the_own_pvc() {
     let namespace = seeded("adopt-moved");
     uninstall(&namespace);

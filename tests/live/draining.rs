@@ -333,7 +333,7 @@ fn cassandra_nodes_are_migrated_and_decommissioned() {
 fn a_decommission_of_cassandra_that_a_restart_has_reset_ends_the_wait_and_is_resumed() {
     let namespace = Namespace::new("reset");
     // A node is LEAVING for this time before it streams.
-    let delay = (r#"MS, value: "3000""#, r#"MS, value: "15000""#);
+    let delay = (r#"MS, value: "3000""#, r#"MS, value: "20000""#);
     namespace.start(&edited(&workload("cassandra"), &[delay]), "ca", 3);
     namespace.until("ca", "three nodes in one ring", is_healthy);
     let twice = "WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 2}";
@@ -346,11 +346,8 @@ fn a_decommission_of_cassandra_that_a_restart_has_reset_ends_the_wait_and_is_res
     );
 
     let mut running = Running::begin(&namespace, &["scale-down", "ca", "--by", "1", "--yes"]);
-    running.wait_for_output("plan for ");
-    eventually("a node that leaves", || {
-        let state = namespace.exec("ca-2", &["nodetool", "netstats"]).combined();
-        state.contains("LEAVING").then_some(()).ok_or(state)
-    });
+    // Before that, the run itself would repeat the command.
+    running.wait_for_output("in its ring (UL)");
     namespace
         .kubectl(&["delete", "pod", "ca-2", "--grace-period=1"])
         .ok();

@@ -6,7 +6,8 @@ use crate::failover::{freeze, thaw};
 use crate::migrate::migrate_member;
 use crate::restart::restart;
 use crate::support::{
-    Namespace, codes, finding, proves, row, rows, run_suggestion, short, suggestion, workload,
+    Namespace, codes, edited, finding, proves, row, rows, run_suggestion, short, suggestion,
+    workload,
 };
 
 /// Whether there are three voting members, each of them safe to stop.
@@ -120,6 +121,64 @@ pub(crate) fn etcd_members_are_migrated_removed_and_added_again() {
     the_leader_is_removed(&namespace);
     the_removed_member_is_added_again(&namespace);
     a_removed_member_is_rebuilt(&namespace);
+    assert_eq!(kept(&namespace, "etcd-2"), "kept\n".repeat(10));
+}
+
+/// As in the guide of etcd for StatefulSets: peers and clients need a certificate, and the log has
+/// a directory of its own.
+#[test]
+fn etcd_with_certificates_grows_and_rebuilds_a_member() {
+    let namespace = Namespace::new("etcd-certificates");
+    namespace.create_certificates("etcd");
+    let mut options = "- --wal-dir=/data/wal\n        ".to_owned();
+    for side in ["", "peer-"] {
+        options += &format!(
+            "- --{side}client-cert-auth\n        - --{side}trusted-ca-file=/tls/ca.crt\n        - \
+             --{side}cert-file=/tls/tls.crt\n        - --{side}key-file=/tls/tls.key\n        "
+        );
+    }
+    let mount = "mountPath: /data}
+        - {name: tls, mountPath: /tls}
+      volumes: [{name: tls, secret: {secretName: tls}}]";
+    let changes = [
+        ("http://", "https://"),
+        (
+            "- --initial-cluster-token",
+            &format!("{options}- --initial-cluster-token"),
+        ),
+        // Only the arguments of the server show how to connect.
+        ("name: ETCDCTL_ENDPOINTS", "name: ADDRESS"),
+        ("mountPath: /data}", mount),
+        (
+            "httpGet: {port: client, path: /health}",
+            "tcpSocket: {port: client}",
+        ),
+    ];
+    namespace.start(&edited(&workload("etcd"), &changes), "etcd", 3);
+    namespace.until("etcd", "three voting members", is_healthy);
+    namespace.console(&["etcd-0", "--", "etcdctl", "put", "key", "kept"]);
+    let has_key = |pod| {
+        let line = format!(
+            "--endpoints={pod}.etcd:2379 --cacert=/tls/ca.crt --cert=/tls/tls.crt \
+             --key=/tls/tls.key get key --consistency=s --print-value-only"
+        );
+        let read: Vec<&str> = line.split(' ').collect();
+        assert_eq!(etcdctl(&namespace, pod, &read).trim(), "kept");
+    };
+
+    namespace.job("scale-up etcd --replicas 4");
+    has_key("etcd-3");
+    namespace.job("scale-down etcd --replicas 3");
+    a_removed_member_is_rebuilt(&namespace);
+    has_key("etcd-2");
+}
+
+fn a_removed_member_is_rebuilt(namespace: &Namespace) {
+    namespace.job("scale-down etcd --replicas 2 --allow redundancy");
+    let report = scale_up_by_hand(namespace);
+    assert!(suggestion(finding(&report, "pod-restarting")).contains("rebuild etcd-2"));
+    namespace.job("rebuild etcd-2");
+    namespace.until("etcd", "three voting members", is_healthy);
 }
 
 fn a_member_without_a_shell_is_migrated(namespace: &Namespace) {
@@ -224,15 +283,6 @@ fn scale_up_by_hand(namespace: &Namespace) -> Value {
         codes(report).contains(&"pod-without-member")
             && short(report).contains("does not match the member list")
     })
-}
-
-fn a_removed_member_is_rebuilt(namespace: &Namespace) {
-    namespace.job("scale-down etcd --replicas 2 --allow redundancy");
-    let report = scale_up_by_hand(namespace);
-    assert!(suggestion(finding(&report, "pod-restarting")).contains("rebuild etcd-2"));
-    namespace.job("rebuild etcd-2");
-    namespace.until("etcd", "three voting members", is_healthy);
-    assert_eq!(kept(namespace, "etcd-2"), "kept\n".repeat(10));
 }
 
 fn the_removed_member_is_added_again(namespace: &Namespace) {

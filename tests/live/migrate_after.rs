@@ -177,9 +177,9 @@ fn it_does_not_start_on_the_target(of: &Move<'_>) {
         "unknown-role",
     ];
     of.namespace
-        .refuses(&back, &["web-0 is not ready", "--allow crash"]);
+        .refuses(&back, &["web-0 is not ready", "--allow downtime"]);
     of.namespace
-        .changes(&[&back[..], &["--allow", "crash", "--yes"]].concat());
+        .changes(&[&back[..], &["--allow", "downtime", "--yes"]].concat());
     of.target.uncordon();
     of.assert_on_source();
     assert_eq!(of.exec("cat /data/written-there"), "there\n");

@@ -18,6 +18,17 @@ const WRITER: &str = r#"for (;; sleep(100)) try {
   if (reply.n === 1 && !reply.writeConcernError) print(id);
 } catch (error) {}"#;
 
+/// Loads the image of a version, and returns the manifest for it.
+fn manifest(version: &str) -> String {
+    load_image(&format!("mongodb:{version}"));
+    let manifest = workload("mongodb").replace("mongo:8.0", &format!("mongo:{version}"));
+    let too_new = "--setParameter shutdownTimeoutMillisForSignaledShutdown=3000";
+    if version == "4.2" {
+        return manifest.replace(too_new, "");
+    }
+    manifest
+}
+
 pub(crate) struct ReplicaSet {
     pub(crate) namespace: Namespace,
     shell: &'static str,
@@ -25,15 +36,8 @@ pub(crate) struct ReplicaSet {
 
 impl ReplicaSet {
     pub(crate) fn start(version: &str, test: &str) -> Self {
-        load_image(&format!("mongodb:{version}"));
-        let mut manifest = workload("mongodb").replace("mongo:8.0", &format!("mongo:{version}"));
+        let manifest = manifest(version);
         let shell = if version == "8.0" { "mongosh" } else { "mongo" };
-        if shell == "mongo" {
-            manifest = manifest.replace(
-                "--setParameter shutdownTimeoutMillisForSignaledShutdown=3000",
-                "",
-            );
-        }
         let set = Self {
             namespace: Namespace::new(&format!("mongo-{test}")),
             shell,
@@ -227,6 +231,58 @@ fn the_old_shell_of_mongodb_is_enough() {
         restart(&set.namespace, "mongo", &["mongo"]).contains("switchover from mongo-0 to mongo-1")
     );
     life_cycle(&set);
+}
+
+/// The shell of 4.2 reads the settings from the arguments of the server, and mongosh from its file.
+#[test]
+fn mongodb_that_requires_tls_is_restarted_promoted_and_scaled() {
+    let arguments =
+        "--tlsMode requireTLS --tlsCertificateKeyFile /tls/both.pem --tlsCAFile=/tls/ca.crt";
+    let file = "--config /scripts/tls.conf";
+    for (version, shell, options) in [("4.2", "mongo", arguments), ("8.0", "mongosh", file)] {
+        let namespace = Namespace::new(&format!("mongo-tls-{shell}"));
+        namespace.create_certificates("mongo");
+        let flags = "--tls --tlsAllowInvalidHostnames --tlsCAFile /tls/ca.crt \
+                     --tlsCertificateKeyFile /tls/both.pem";
+        let configuration = "data:
+  tls.conf: |
+    net:
+      tls:
+        mode: requireTLS
+        certificateKeyFile: \"/tls/both.pem\"
+        CAFile: /tls/ca.crt
+  start.sh";
+        let changes = [
+            ("--bind_ip_all", &*format!("--bind_ip_all {options}")),
+            ("--quiet admin", &format!("--quiet {flags} admin")),
+            ("data:\n  start.sh", configuration),
+            (
+                "mountPath: /scripts}",
+                "mountPath: /scripts}\n        - {name: tls, mountPath: /tls}",
+            ),
+            (
+                "volumes: [",
+                "volumes: [{name: tls, secret: {secretName: tls}}, ",
+            ),
+        ];
+        namespace.start(&edited(&manifest(version), &changes), "mongo", 3);
+        let set = ReplicaSet { namespace, shell };
+        set.until_healthy(3);
+
+        set.run("promote mongo --to mongo-1");
+        let login = format!("{shell} --quiet {flags} --eval 'print(db.isMaster().ismaster)'");
+        let answer = set.namespace.exec("mongo-1", &["sh", "-c", &login]).ok();
+        assert!(answer.trim().ends_with("true"), "{answer}");
+        if shell == "mongosh" {
+            let size = ["mongo", "--", "--eval", "rs.conf().members.length"];
+            assert_eq!(set.namespace.console(&size), "3");
+        } else {
+            set.run("restart mongo-2");
+            set.run("scale-up mongo --by 1");
+            set.until_healthy(4);
+            set.run("scale-down mongo --by 1");
+        }
+    }
 }
 
 #[test]

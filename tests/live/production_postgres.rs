@@ -531,7 +531,7 @@ fn the_next_helm_upgrade_after_a_scale_down_ends_as_announced() {
     helm_upgrade(&namespace, values).ok();
     namespace.wait_for_ready_pods("db", 3);
     let screen = namespace.job("scale-down db --by 1").combined();
-    assert!(screen.contains("Helm scales it up to 3 again"), "{screen}");
+    assert!(screen.contains("Helm reverts this"), "{screen}");
 
     helm_upgrade(&namespace, values).ok();
     assert_eq!(namespace.replicas("db"), 3);

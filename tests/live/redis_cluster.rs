@@ -5,7 +5,7 @@ use serde_json::Value;
 use crate::migrate::migrate_member;
 use crate::redis::{Writers, follows};
 use crate::restart::restart;
-use crate::support::{Namespace, codes, proves, row, rows, short, workload};
+use crate::support::{Namespace, Running, codes, edited, proves, row, rows, short, workload};
 
 /// The slot of the key, 5061, belongs to shard-0.
 const WRITERS: Writers = Writers {
@@ -68,7 +68,6 @@ fn switchovers_and_scale_down_of_a_redis_cluster_lose_no_data() {
     namespace.changes(&["promote", "shard", "--to", "shard-0", "--yes"]);
     a_master_is_migrated(&namespace);
     a_replica_is_removed_and_added_again(&namespace);
-    a_master_with_slots_is_not_removed(&namespace);
 }
 
 fn switches_over(namespace: &Namespace, report: &Value) {
@@ -179,36 +178,57 @@ fn a_replica_is_removed_and_added_again(namespace: &Namespace) {
     proves("undo adds the replica to the cluster again, with the same master");
 }
 
-fn a_master_with_slots_is_not_removed(namespace: &Namespace) {
-    let report = namespace.until("shard", "shard-5 a master", |report| {
-        let master = row(report, "shard-5")["role"]["value"] == "peer";
-        if !master {
-            // Repeated until it succeeds: masters vote only after they have learned whose replica
-            // it is.
-            valkey(namespace, "shard-5", &["CLUSTER", "FAILOVER"]);
-        }
-        master && rows(report).iter().filter(|row| follows(row)).count() == 3
-    });
-    let share = row(&report, "shard-5")["share"]
-        .as_str()
-        .expect("a share")
-        .to_owned();
-    assert!(share.contains("slots"), "{share}");
-    let slots = share.split(' ').next().expect("a number");
-    let expected = [
-        &format!("shard-5 is the master of {slots} slots with"),
-        "redis-cli --cluster reshard",
+/// Four shards with a password, of which the last two ordinals are one.
+#[test]
+fn the_slots_of_a_removed_shard_are_spread_evenly() {
+    let namespace = Namespace::new("shard-spread");
+    let changes = [
+        ("replicas: 6", "replicas: 8"),
+        (
+            "args: [",
+            "args: [--requirepass, secret, --masterauth, secret, ",
+        ),
+        (
+            "env:",
+            "env:\n        - {name: REDISCLI_AUTH, value: secret}",
+        ),
     ];
-    namespace.refuses(
-        &[
-            "scale-down",
-            "shard",
-            "--replicas",
-            "5",
-            "--allow",
-            "redundancy",
-        ],
-        &expected,
+    namespace.start(&edited(&workload("redis-cluster"), &changes), "shard", 8);
+    let shell = |script: &str| namespace.exec("shard-0", &["sh", "-ec", script]).ok();
+    shell(
+        r#"sh /scripts/create.sh
+        at() { echo "$(getent hosts shard-$1.shard | cut -d ' ' -f 1):6379"; }
+        agree() { until valkey-cli --cluster check $(at 0); do sleep 1; done; }
+        valkey-cli --cluster add-node $(at 6) $(at 0); sleep 3; agree
+        master=$(valkey-cli -h shard-6.shard CLUSTER MYID)
+        valkey-cli --cluster add-node $(at 7) $(at 0) --cluster-replica --cluster-master-id $master
+        sleep 3; agree
+        valkey-cli --cluster reshard $(at 0) --cluster-from all --cluster-to $master \
+            --cluster-slots 1500 --cluster-yes >/dev/null; agree
+        seq 3000 | sed 's/.*/SET key& &/' | valkey-cli -c >/dev/null"#,
     );
-    proves("a master with slots is not removed, and the number of slots is reported");
+    namespace.until("shard", "four masters with a replica each", |report| {
+        rows(report).iter().filter(|row| follows(row)).count() == 4
+    });
+
+    let arguments = ["scale-down", "shard", "--replicas", "6", "--yes"];
+    let mut running = Running::begin(&namespace, &arguments);
+    running.wait_for_output("slots are left");
+    running.signal("-KILL");
+    running.end();
+    namespace.changes(&["resume", "shard", "--yes", "--take-over"]);
+
+    let values = shell("seq 3000 | sed 's/.*/GET key&/' | valkey-cli -c | grep -c '^[0-9]'");
+    assert_eq!(values.trim(), "3000");
+    let check = shell("valkey-cli --cluster check 127.0.0.1:6379");
+    let slots = check.lines().filter_map(|line| {
+        let (_, rest) = line.split_once(" keys | ")?;
+        rest.split(' ').next()?.parse::<u32>().ok()
+    });
+    let slots: Vec<u32> = slots.collect();
+    assert!(
+        slots.len() == 3 && slots.iter().all(|number| number.abs_diff(5461) <= 2),
+        "{check}"
+    );
+    assert!(valkey(&namespace, "shard-0", &["CLUSTER", "INFO"]).contains("known_nodes:6"));
 }

@@ -211,15 +211,7 @@ fn a_removed_standby_is_added_again(namespace: &Namespace) {
     );
     namespace.changes(&down);
     namespace.sql("db-0", "INSERT INTO kept VALUES (0)");
-    namespace.refuses(
-        &up,
-        &[
-            "db-0 has no slot db_2",
-            "--delete-pvcs",
-            "--allow split-brain",
-        ],
-    );
-    namespace.changes(&[&up[..], &["--allow", "split-brain"]].concat());
+    namespace.changes(&up);
     assert_receives_wal(namespace, "db-2");
     assert_eq!(slots(namespace), "db_1 db_2");
     eventually("the new row on db-2", || {

@@ -220,12 +220,12 @@ impl Soak<'_> {
         namespace.recover(set);
         if namespace.replicas(set) == 2 {
             // The old data of the member may be unable to catch up.
-            let mut line = format!("scale-up {set} --replicas 3");
-            let shown = namespace.try_job(&format!("{line} --dry-run"));
-            if shown.code == 4 && shown.stderr.contains("pass --delete-pvcs") {
-                line += " --delete-pvcs";
+            let line = format!("scale-up {set} --replicas 3");
+            let tried = namespace.try_job(&line);
+            if tried.code != 0 {
+                assert!(tried.stderr.contains("--delete-pvcs"), "{tried:?}");
+                namespace.job(&format!("{line} --delete-pvcs"));
             }
-            namespace.job(&line);
         }
         if second_person.is_some() {
             // No plan could announce what that person has changed, so only the writes are judged.

@@ -25,13 +25,15 @@ const OLD: &str = "persistentvolumes/old";
 const CLAIM: &str = "persistentvolumeclaims/data-db-0";
 
 impl Cluster {
-    /// Ends the helper pods of `adopt` as soon as they run.
+    /// Ends the helper pods that inspect or arrange a volume as soon as they run.
     pub(crate) fn finish_volume_helpers(&mut self) {
         for pod in self.cloned("pods") {
             let operation = pod["metadata"]["annotations"][OPERATION]
                 .as_str()
                 .unwrap_or_default();
-            if !operation.starts_with("volume.") || pod["status"]["phase"] != "Running" {
+            let is_known =
+                operation.starts_with("volume.") || operation.starts_with("postgres.inspect");
+            if !is_known || pod["status"]["phase"] != "Running" {
                 continue;
             }
             let mut end = json!({"exitCode": 0, "reason": "Completed"});

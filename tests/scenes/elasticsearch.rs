@@ -186,7 +186,7 @@ fn last_node_of_a_tier_is_drained_through_another_statefulset_or_not_removed() {
     assert!(
         scene
             .run(&["status", "es-warm"])
-            .contains("database/es in ")
+            .contains("database/es-hot in ")
     );
     for set in ["es-master", "es-hot", "es-warm"] {
         scene.patch(

@@ -305,11 +305,10 @@ fn postgres_without_slot() -> Scene {
 }
 
 #[test]
-fn standby_without_a_slot_needs_an_override_and_gets_its_slot() {
+fn standby_without_a_slot_is_inspected_and_gets_its_slot() {
     let scene = postgres_without_slot();
-    assert_refused(&scene, &DB_UP, "db-0 has no slot db_2");
-    let args = [&DB_UP[..], &["--allow", "split-brain"]].concat();
-    scene.kill_when(&args, |cluster| {
+    scene.cluster(|cluster| cluster.has_scheduler = true);
+    scene.kill_when(&DB_UP, |cluster| {
         cluster.all("statefulsets")[0]["spec"]["replicas"] == 3
     });
     let output = scene

@@ -498,6 +498,7 @@ impl StatefulSet {
         let container = |model: &PodModel| Some(model.containers[0].name.clone());
         let (last, remaining) = self.models.split_last().unwrap();
         RemovalRequest {
+            removed_later: Vec::new(),
             throttle: None,
             workload: &self.workload,
             name: last.name(),

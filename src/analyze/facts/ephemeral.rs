@@ -6,7 +6,8 @@ use super::context::{OrdinalContext, SetContext};
 use crate::engine::inner_mounts;
 use crate::engines;
 use crate::model::{
-    ContainerSpec, EphemeralKind, Known, Pod, Recognised, Resource, Topology, mount_containing,
+    ContainerSpec, EphemeralKind, Known, Member, Pod, Recognised, Resource, Topology,
+    mount_containing,
 };
 use crate::phrase::name_or_quote;
 
@@ -83,6 +84,8 @@ pub(crate) struct EphemeralData<'a> {
     pub(crate) is_certain: bool,
     /// If the container does mount a PVC: what shows that the data is elsewhere.
     pub(crate) beside_claim: Option<String>,
+    /// Whether that is only a part of the data.
+    pub(crate) is_part: bool,
 }
 
 /// Finds the database container whose data is on no PVC. Unknown without a pod: the pod template
@@ -112,13 +115,20 @@ pub(crate) fn ephemeral_data<'a>(
                 .value()?
                 .clone()
         };
-        let beside_claim = Some(context.ordinals.iter().find_map(misplaced)?);
+        let whole = context.ordinals.iter().find_map(misplaced);
+        let is_part = whole.is_none();
+        let part = || {
+            let mut pods = context.pods();
+            pods.find_map(|pod| misplaced_part(pod, container, topology))
+        };
+        let beside_claim = Some(whole.or_else(part)?);
         return Some(EphemeralData {
             container,
             cache: false,
             node_directory: false,
             is_certain: true,
             beside_claim,
+            is_part,
         });
     }
     let members = || {
@@ -146,6 +156,7 @@ pub(crate) fn ephemeral_data<'a>(
         node_directory,
         is_certain,
         beside_claim: None,
+        is_part: false,
     })
 }
 
@@ -187,8 +198,7 @@ pub(crate) fn misplaced_data(
             .filter(|used| *used > 0);
         if let Some(used) = used.filter(|used| *used <= EMPTY_VOLUME_BYTES) {
             let directory = member
-                .data_directory
-                .as_ref()
+                .directory()
                 .map(|path| format!(" in {}", name_or_quote(path)))
                 .unwrap_or_default();
             let used = crate::phrase::bytes(used);
@@ -197,10 +207,7 @@ pub(crate) fn misplaced_data(
                 ordinal.name
             )));
         }
-        let directory = member
-            .data_directory
-            .as_ref()
-            .or(container.data_directory.as_ref());
+        let directory = member.directory().or(container.data_directory.as_deref());
         let Some(directory) = directory.filter(|path| path.starts_with('/') && !path.contains('$'))
         else {
             return used.map(|_| None);
@@ -221,6 +228,25 @@ pub(crate) fn misplaced_data(
     )
 }
 
+/// What shows that the data directory of a server links to a directory on no PVC.
+fn misplaced_part(pod: &Pod, container: &ContainerSpec, topology: &Topology) -> Option<String> {
+    let own = pod
+        .containers
+        .iter()
+        .find(|one| one.name == container.name)?;
+    let is_claim = |volume: &str| pod.claims.iter().any(|(name, _)| name == volume);
+    let is_on_claim = |path: &&String| {
+        mount_containing(&own.mounts, path).is_some_and(|(volume, _)| is_claim(volume))
+    };
+    let linked = &topology.member(&pod.name())?.linked_directories;
+    let path = linked.iter().find(|path| !is_on_claim(path))?;
+    Some(format!(
+        "{} keeps its WAL or a tablespace in {}",
+        pod.meta.name,
+        name_or_quote(path)
+    ))
+}
+
 /// What shows that a volume of the image hides the PVC where the server writes. Of a server that
 /// does not report its data directory, any file there counts.
 fn data_in_image_volume(
@@ -230,7 +256,7 @@ fn data_in_image_volume(
     topology: &Topology,
 ) -> Option<String> {
     let member = topology.member(&pod.name());
-    let directory = member.and_then(|member| member.data_directory.as_deref());
+    let directory = member.and_then(Member::directory);
     let has_data = |mount_point: &&str| {
         directory.is_none_or(|directory| Path::new(directory).starts_with(mount_point))
     };

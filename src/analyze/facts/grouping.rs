@@ -36,6 +36,9 @@ const COMPONENT_NAMES: &[&str] = &["yb-master", "yb-tserver"];
 /// The characters around a host in an engine's name of a member.
 const HOST_SEPARATORS: [char; 7] = [' ', '@', ':', '(', ')', ',', '/'];
 
+/// A namespace with more StatefulSets of one engine is not searched for the replicas of a primary.
+const MAX_POSSIBLE_FOLLOWERS: usize = 5;
+
 /// A fact that joins all StatefulSets that have it.
 #[derive(Clone, PartialEq, Eq, Hash)]
 struct Evidence {
@@ -97,6 +100,43 @@ pub fn group_by_links(snapshot: &mut Snapshot, criteria: &Criteria) {
     add_service_names(snapshot);
 }
 
+/// The `others` that may have the replicas which a primary of the snapshot lists without a pod.
+/// MySQL lists a replica only by its ID, so nothing but the answer of that replica relates the two.
+pub fn possible_followers(
+    snapshot: &Snapshot,
+    others: &[Workload],
+    criteria: &Criteria,
+) -> Vec<Uid> {
+    let index = Index::new(snapshot);
+    let mut found = Vec::new();
+    for sets in snapshot.databases() {
+        let own = sets[0];
+        let is_alike = |other: &&Workload| {
+            other.meta.namespace == own.meta.namespace
+                && (!is_annotated(own) || !is_annotated(other))
+                && scope_of(other).is_some_and(|scope| Some(scope) == scope_of(own))
+        };
+        let alike: Vec<&Workload> = others.iter().filter(is_alike).collect();
+        if alike.is_empty() || alike.len() > MAX_POSSIBLE_FOLLOWERS {
+            continue;
+        }
+        let (_, topology) = members::read(&DatabaseContext::new(&index, &sets), criteria);
+        let strangers = topology.members_without_pod.value();
+        // An address identifies a replica by itself.
+        let is_anonymous = (topology.members.iter()).all(|one| one.follower_addresses.is_empty());
+        if is_anonymous && strangers.is_some_and(|names| !names.is_empty()) {
+            found.extend(alike.iter().map(|set| set.meta.uid.clone()));
+        }
+    }
+    found
+}
+
+/// One annotation does not separate members that replicate from each other: the other one may just
+/// be missing.
+fn is_annotated(set: &Workload) -> bool {
+    set.meta.annotations.contains_key(DATABASE_ANNOTATION)
+}
+
 fn link_evidence() -> Evidence {
     Evidence {
         description: "the addresses that its members report".to_owned(),
@@ -109,6 +149,10 @@ fn link_evidence() -> Evidence {
 /// StatefulSet that is never joined.
 fn scope_of(set: &Workload) -> Option<(&'static str, String)> {
     let (engine, _) = engines::recognise(set, None);
+    // Sentinels are reached through the servers that they monitor, and have no role among them.
+    if engines::only_sentinel(&set.template.containers).is_some() {
+        return None;
+    }
     let labels = &set.template.labels;
     let component = labels
         .get("app.kubernetes.io/component")
@@ -208,17 +252,16 @@ fn join(sets: &mut [Workload], positions: &[usize], evidence: &Evidence) {
                 .flat_map(|set| [set.meta.name.as_str(), set.database_name()])
                 .any(|one| one == name)
     };
-    let name = evidence
-        .name
-        .clone()
-        .into_iter()
-        .chain([common_start(names.clone())])
-        .find(|name| !is_taken(name));
+    let is_inferred = *evidence == link_evidence();
+    // A command finds its target before any member has answered, so that name must be an object's.
+    let common = (!is_inferred).then(|| common_start(names.clone()));
+    let mut proposals = evidence.name.clone().into_iter().chain(common);
+    let name = proposals.find(|name| !is_taken(name));
     let name = name.unwrap_or_else(|| names.min().unwrap_or_default().to_owned());
     let database = Database {
         name,
         grouped_by: evidence.description.clone(),
-        is_inferred: *evidence == link_evidence(),
+        is_inferred,
     };
     for position in joined {
         sets[position].database = Some(database.clone());
@@ -316,9 +359,6 @@ fn dedicated_pod(service: &Service) -> Option<&str> {
 /// the second.
 fn find_links(snapshot: &Snapshot, criteria: &Criteria) -> Vec<[Uid; 2]> {
     let index = Index::new(snapshot);
-    // One annotation does not separate members that replicate from each other: the other one may
-    // just be missing.
-    let is_annotated = |set: &Workload| set.meta.annotations.contains_key(DATABASE_ANNOTATION);
     let mut links = HashSet::new();
     let is_probed = |set: &&Workload| {
         index

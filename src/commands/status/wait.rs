@@ -12,7 +12,7 @@ use crate::cluster::Cluster;
 use crate::failure::{Failure, FailureKind};
 use crate::model::{Code, Resource, Snapshot, Workload};
 use crate::phrase::{self, Text, few, kubectl, text};
-use crate::planner;
+use crate::planner::{self, Situation};
 use crate::ui::Written;
 use crate::view::text;
 
@@ -24,9 +24,27 @@ const CLUSTER: &str = "cluster";
 
 const GOAL: &str = "ready and in sync";
 
-/// For each database, by namespace and name: what it is waited for; `None` if it is ready and in
-/// sync.
-type Awaited = BTreeMap<String, Option<String>>;
+/// The state of each database, by namespace and name.
+type Awaited = BTreeMap<String, State>;
+
+#[derive(Clone)]
+enum State {
+    /// It is ready and in sync, perhaps with a problem that time does not mend.
+    Reached(Option<String>),
+    /// The reason why it is not, which may pass.
+    Pending(String),
+    /// The reason why that will remain unknown.
+    Unseen(String),
+}
+
+impl State {
+    fn reason(&self) -> Option<&str> {
+        match self {
+            Self::Reached(_) => None,
+            Self::Pending(why) | Self::Unseen(why) => Some(why),
+        }
+    }
+}
 
 impl StatusView<'_> {
     /// Waits until all selected databases are ready and in sync. Only an error in the first read
@@ -56,7 +74,7 @@ impl StatusView<'_> {
                 Err(failure) => {
                     let mut awaited = last.clone();
                     let why = failure.message.render(self.context.ui.flags());
-                    awaited.insert(CLUSTER.to_owned(), Some(why));
+                    awaited.insert(CLUSTER.to_owned(), State::Pending(why));
                     awaited
                 }
             };
@@ -64,21 +82,22 @@ impl StatusView<'_> {
 
             let waiting: Vec<&String> = awaited
                 .iter()
-                .filter(|(_, why)| why.is_some())
+                .filter(|(_, state)| state.reason().is_some())
                 .map(|(name, _)| name)
                 .collect();
             if waiting.is_empty() {
-                return self.print_line(&match awaited.keys().collect::<Vec<_>>()[..] {
-                    [only] => format!("{only} is {GOAL}"),
-                    ref all => format!("all {} databases are {GOAL}", all.len()),
-                });
+                return self.print_end(&awaited);
             }
-            if Instant::now() >= deadline {
-                let message = format!(
-                    "not {GOAL} after {}: {}",
-                    phrase::duration(self.args.timeout.as_secs()),
-                    few(&waiting)
-                );
+            let may_pass = awaited
+                .values()
+                .any(|state| matches!(state, State::Pending(_)));
+            if !may_pass || Instant::now() >= deadline {
+                let message = if may_pass {
+                    let timeout = phrase::duration(self.args.timeout.as_secs());
+                    format!("not {GOAL} after {timeout}: {}", few(&waiting))
+                } else {
+                    format!("the replication cannot be read: {}", few(&waiting))
+                };
                 let mut failure = Failure::new(FailureKind::Findings, message);
                 if let Some(hint) = hint {
                     failure = failure.hint(hint);
@@ -100,33 +119,18 @@ impl StatusView<'_> {
         let analysis = Analysis::new(snapshot, &criteria);
         let gap = snapshot
             .gap(Resource::StatefulSets)
-            .map(|gap| (CLUSTER.to_owned(), Some(gap.to_string())));
+            .map(|gap| (CLUSTER.to_owned(), State::Pending(gap.to_string())));
         let mut awaited = Awaited::from_iter(gap);
         for skipped in &snapshot.skipped {
             let name = format!("{}/{}", skipped.namespace, skipped.name);
-            awaited.insert(name, Some(skipped.to_string()));
+            awaited.insert(name, State::Unseen(skipped.to_string()));
         }
         let mut hint = None;
         for sets in snapshot.databases() {
             let reports = Report::of_sets(analysis.database(&sets).sets);
             let first: &Workload = sets[0];
-            let mut report = Report::of_database(&reports).into_owned();
-            // Precautions are ignored, because waiting does not end them. A drain even causes some:
-            // members that have moved may share a node.
-            report
-                .findings
-                .retain(|finding| !finding.code.is_precaution() || finding.code == Code::NotRead);
-            // A partial drain leaves members running on its cordoned node, and continues only after
-            // this wait.
-            if report.head.is_ready() {
-                report
-                    .findings
-                    .retain(|finding| finding.code != Code::VolumeNodeCordoned);
-            }
-
-            let why = report
-                .doubt()
-                .or_else(|| planner::out_of_sync(&self.situation(snapshot, first)?));
+            let report = Report::of_database(&reports).into_owned();
+            let state = state_of(report, self.situation(snapshot, first).as_ref());
             let namespace = &first.meta.namespace;
             let name = first.database_name();
             let status = || {
@@ -135,27 +139,37 @@ impl StatusView<'_> {
                     kubectl("stateful status {} -n {}", &[&name, namespace])
                 )
             };
-            if hint.is_none() && why.is_some() {
+            if hint.is_none() && state.reason().is_some() {
                 hint = Some(status());
             }
-            awaited.insert(format!("{namespace}/{name}"), why);
+            awaited.insert(format!("{namespace}/{name}"), state);
         }
         (awaited, hint)
     }
 
     fn print_changes(&self, before: &Awaited, now: &Awaited) -> Result<(), Failure> {
         let width = now.keys().map(String::len).max().unwrap_or_default();
-        let is_over = now.values().all(Option::is_none);
-        for (name, why) in now {
-            let earlier = before.get(name).and_then(Option::as_deref);
-            if why.as_deref().map(without_amounts) != earlier.map(without_amounts) && !is_over {
-                self.print_line(&format!(
-                    "{name:width$}  {}",
-                    why.as_deref().unwrap_or(GOAL)
-                ))?;
+        let is_over = now.values().all(|state| state.reason().is_none());
+        for (name, state) in now {
+            let earlier = before.get(name).and_then(State::reason);
+            let why = state.reason();
+            if why.map(without_amounts) != earlier.map(without_amounts) && !is_over {
+                self.print_line(&format!("{name:width$}  {}", why.unwrap_or(GOAL)))?;
             }
         }
         Ok(())
+    }
+
+    fn print_end(&self, awaited: &Awaited) -> Result<(), Failure> {
+        for (name, state) in awaited {
+            if let State::Reached(Some(problem)) = state {
+                self.print_line(&format!("{name}  not waited for: {problem}"))?;
+            }
+        }
+        self.print_line(&match awaited.keys().collect::<Vec<_>>()[..] {
+            [only] => format!("{only} is {GOAL}"),
+            ref all => format!("all {} databases are {GOAL}", all.len()),
+        })
     }
 
     fn print_line(&self, line: &str) -> Result<(), Failure> {
@@ -174,6 +188,36 @@ impl StatusView<'_> {
         };
         let (Written::All | Written::ReaderGone) = ui.print(&format!("{stamp}{lines}\n"))?;
         Ok(())
+    }
+}
+
+/// Decides whether a database is waited for.
+fn state_of(mut report: Report, situation: Option<&Situation<'_>>) -> State {
+    // A drain causes some precautions: members that have moved may share a node.
+    report
+        .findings
+        .retain(|finding| !finding.code.is_precaution() || finding.code == Code::NotRead);
+    if !report.head.is_ready() {
+        return report.doubt().map_or(State::Reached(None), State::Pending);
+    }
+
+    // A partial drain leaves members running on its cordoned node.
+    report
+        .findings
+        .retain(|finding| finding.code != Code::VolumeNodeCordoned);
+    let lasting = report.doubt();
+    if situation.is_some_and(planner::is_locked_out) {
+        return match (&report.rows[..], lasting) {
+            ([_, _, ..], Some(why)) => State::Unseen(why),
+            // An only member has nobody to be in sync with.
+            (_, lasting) => State::Reached(lasting),
+        };
+    }
+
+    report.findings.retain(|finding| finding.code.may_pass());
+    match report.doubt().or_else(|| planner::out_of_sync(situation?)) {
+        Some(why) => State::Pending(why),
+        None => State::Reached(lasting),
     }
 }
 

@@ -125,4 +125,5 @@ for path in "$volume" "$volume"/*/ "$volume"/*/*/ "$volume"/*/*/*/ "$volume"/.ku
     describe "$path"
   fi
 done
+if is_volume_empty 2>/dev/null; then add empty; fi
 report "${lines}end"

@@ -44,8 +44,19 @@ pub(crate) const ARRANGE: Definition = Definition {
     },
 };
 
+/// Fails unless the volume still is as [`VolumeContent::is_empty`] says.
+pub(crate) const REQUIRE_EMPTY: Definition = Definition {
+    name: "volume.require-empty",
+    parameters: &[],
+    repeated: &[],
+    build: |arguments| {
+        let check = "is_volume_empty || failed 'its database is no longer empty'\nok\n";
+        change_argv(&[include_str!("volume.sh"), check].concat(), arguments)
+    },
+};
+
 pub(crate) const OPERATIONS: Operations = Operations {
-    definitions: &[INSPECT, ARRANGE],
+    definitions: &[INSPECT, ARRANGE, REQUIRE_EMPTY],
     ..Operations::NONE
 };
 
@@ -149,6 +160,8 @@ pub(crate) struct VolumeContent {
     /// The owner of a directory that could not be read.
     pub(crate) closed_by: Option<u32>,
     pub(crate) directories: Vec<DataDirectory>,
+    /// Whether it has only a database without tables, as a new installation does.
+    pub(crate) is_empty: bool,
 }
 
 impl VolumeContent {
@@ -168,11 +181,13 @@ impl VolumeContent {
             owner: owner.parse().ok()?,
             closed_by: None,
             directories: Vec::new(),
+            is_empty: false,
         };
 
         for line in lines {
             let words: Vec<&str> = line.split(' ').collect();
             match words[..] {
+                ["empty"] => content.is_empty = true,
                 ["closed", owner] => content.closed_by = Some(owner.parse().ok()?),
                 [
                     "data",

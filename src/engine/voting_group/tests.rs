@@ -76,6 +76,7 @@ fn removal_objections(
         pod.meta.uid = pod.meta.name.as_str().into();
     }
     let request = RemovalRequest {
+        removed_later: Vec::new(),
         throttle: None,
         workload: &Workload::default(),
         name: format!("db-{}", states.len() - 1).as_str().into(),

@@ -96,7 +96,7 @@ impl<'a> Newcomer<'a> {
         let client = client::client(self.workload, &self.via.container);
         self.via.poll(
             description,
-            definition.with(&[&[client], arguments].concat()),
+            definition.with(&[&[client.as_str()], arguments].concat()),
         )
     }
 

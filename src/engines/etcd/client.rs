@@ -70,7 +70,7 @@ pub(super) fn probes(workload: &Workload, container: &ContainerName) -> Vec<Prob
     let probe = |query: Query| Probe {
         id: query.id(),
         container: container.clone(),
-        argv: argv(client(workload, container), &query.args(), |args| {
+        argv: argv(&client(workload, container), &query.args(), |args| {
             probe_argv(PROBE, args)
         }),
     };
@@ -89,12 +89,17 @@ pub(super) fn console(
         include_str!("client.sh"),
         "exec \"$@\"",
     ];
-    (!words.is_empty() && client(workload, container) == "script")
-        .then(|| console_argv(&script, words))
+    let client = client(workload, container);
+    match words {
+        [] => None,
+        _ if client == "script" => Some(console_argv(&script, words)),
+        ["etcdctl", rest @ ..] if client != "etcdctl" => Some(direct(&client, rest)),
+        _ => None,
+    }
 }
 
-/// How etcdctl is started.
-const CLIENT: Parameter = OneOf(&["etcdctl", "script"]);
+/// How etcdctl is started: `script`, or `etcdctl` with the settings that [`direct`] accepts.
+const CLIENT: Parameter = Text;
 
 operations! {
     MOVE_LEADER = "etcd.move-leader" (CLIENT, Word)
@@ -169,6 +174,17 @@ pub(super) const SERVERS: &[(Definition, &str)] = &[
     (JOIN, "newRaft "),
     (FORCE_NEW_CLUSTER, "ready to serve client requests"),
 ];
+
+/// A peer with an authority accepts a certificate only from an address that this names.
+/// <https://etcd.io/docs/v3.5/op-guide/security/#notes-for-tls-authentication>
+pub(super) fn needs_member_name(operation: &Operation) -> bool {
+    match &operation.arguments[..] {
+        [_, _, _, scheme, _, tls, ..] if operation.name == JOIN.name => {
+            scheme == "https" && !tls.contains("auto-tls")
+        }
+        _ => false,
+    }
+}
 
 const LOOPBACK: &str = "http://127.0.0.1:2380";
 
@@ -289,25 +305,76 @@ pub(super) fn change(
     container: &ContainerName,
     id: &str,
 ) -> Operation {
-    definition.with(&[client(workload, container), id])
+    definition.with(&[&client(workload, container), id])
 }
 
 /// Chooses a [`CLIENT`]: a script only if necessary, because the image may have no shell.
-pub(super) fn client(workload: &Workload, container: &ContainerName) -> &'static str {
+pub(super) fn client(workload: &Workload, container: &ContainerName) -> String {
     workload
         .template
         .containers
         .iter()
         .find(|one| one.name == *container)
-        .map_or("etcdctl", of_container)
+        .map_or("etcdctl".to_owned(), of_container)
 }
 
-pub(super) fn of_container(container: &ContainerSpec) -> &'static str {
+pub(super) fn of_container(container: &ContainerSpec) -> String {
     let needs_script = container
         .env_names
         .iter()
         .any(|name| NEEDS_TRANSLATION.contains(&name.as_str()));
-    if needs_script { "script" } else { "etcdctl" }
+    if needs_script {
+        return "script".to_owned();
+    }
+    let mut words = vec!["etcdctl".to_owned()];
+    words.extend(settings_from_arguments(container).into_iter().flatten());
+    words.join(" ")
+}
+
+/// The settings with which etcdctl reaches the server on the loopback address. `None` if the
+/// defaults do, or if the container may configure etcdctl, which refuses a flag beside its
+/// variable.
+fn settings_from_arguments(container: &ContainerSpec) -> Option<Vec<String>> {
+    let is_for_client = |name: &String| name.starts_with("ETCDCTL_") && name != "ETCDCTL_API";
+    if container.has_outside_settings || container.env_names.iter().any(is_for_client) {
+        return None;
+    }
+    let options = &container.client_options;
+    let mut urls = options.get("listen-client-urls")?.split(',');
+    let (scheme, port) = urls.find_map(|url| {
+        let (scheme, address) = url.split_once("://")?;
+        let (host, port) = address.rsplit_once(':')?;
+        matches!(host, "0.0.0.0" | "127.0.0.1" | "localhost" | "[::]").then_some((scheme, port))
+    })?;
+    if (scheme, port) == ("http", "2379") {
+        return None;
+    }
+
+    let mut settings = vec![format!("{scheme}={port}")];
+    if let ("https", Some(certificate), Some(key)) =
+        (scheme, options.get("cert-file"), options.get("key-file"))
+    {
+        settings.extend([format!("cert={certificate}"), format!("key={key}")]);
+    }
+    Some(settings)
+}
+
+/// The command line of etcdctl without a script. A journal may be forged, so no setting can name
+/// another host. The certificate of the server need not name the loopback address.
+fn direct(client: &str, args: &[&str]) -> Vec<String> {
+    let mut argv = vec!["etcdctl".to_owned()];
+    for (name, value) in client.split(' ').filter_map(|word| word.split_once('=')) {
+        match name {
+            "http" | "https" if Parameter::Number.accepts(value) => {
+                argv.push(format!("--endpoints={name}://127.0.0.1:{value}"));
+                argv.extend((name == "https").then(|| "--insecure-skip-tls-verify".to_owned()));
+            }
+            "cert" | "key" if Path.accepts(value) => argv.push(format!("--{name}={value}")),
+            _ => {}
+        }
+    }
+    argv.extend(args.iter().map(|&word| word.to_owned()));
+    argv
 }
 
 /// Command line of etcdctl. The timeout matters: without a quorum, `member list` blocks.
@@ -316,10 +383,7 @@ fn argv(client: &str, args: &[&str], by_script: fn(&[&str]) -> Vec<String>) -> V
     if client == "script" {
         return by_script(&args);
     }
-    std::iter::once("etcdctl")
-        .chain(args)
-        .map(str::to_owned)
-        .collect()
+    direct(client, &args)
 }
 
 /// Returns the output of a probe. When `ETCDCTL_ENDPOINTS` lists several members and one is down,

@@ -64,6 +64,7 @@ pub(super) const ENGINE: Engine = Engine {
     operations: Operations {
         lookup: client::lookup,
         servers: client::SERVERS,
+        needs_member_name: client::needs_member_name,
         ..client::OPERATIONS
     },
     addition: AdditionMethod {

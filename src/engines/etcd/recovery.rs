@@ -68,7 +68,7 @@ impl Recovery for Etcd {
             format!("remove all other members from the data of {owner} (force-new-cluster)");
         let [data, log] = directories(place.container)?;
         let force = FORCE_NEW_CLUSTER.with(&[data, log, name]);
-        let update = UPDATE_PEER_URL.with(&[client::of_container(place.container), owner, name]);
+        let update = UPDATE_PEER_URL.with(&[&client::of_container(place.container), owner, name]);
         let update = newest.server.poll(
             format!("give the member the peer URL of {name} (member update)"),
             update,

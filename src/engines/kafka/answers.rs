@@ -1,6 +1,6 @@
 //! Probes of a broker and their output: partitions and the controller quorum.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::engine::answer::{self, identifier, one_line};
 use crate::engine::script::probe_argv;
@@ -119,11 +119,19 @@ pub(super) struct Server<'a> {
     pub(super) partitions: Option<Vec<Partition<'a>>>,
     /// The topics that had a partition on its volumes before and after `partitions` were read.
     stored_topics: Vec<&'a str>,
+    /// The bytes of the partitions on its volumes, by the names of their directories.
+    sizes: BTreeMap<&'a str, u64>,
     /// Whether a tool fits below the memory limit of its container.
     pub(super) has_room: bool,
 }
 
 impl Server<'_> {
+    /// The bytes of its replica of a partition.
+    pub(super) fn size_of(&self, partition: &Partition<'_>) -> Option<u64> {
+        let directory = format!("{}-{}", partition.topic, partition.number);
+        self.sizes.get(directory.as_str()).copied()
+    }
+
     /// Why its partitions are unknown, if it stores topics that the probe's user may not describe.
     pub(super) fn hidden_topics(&self) -> Option<String> {
         let listed: BTreeSet<&str> = self
@@ -187,6 +195,7 @@ fn server<'a>(outputs: &[&'a ProbeOutput], pod: &Pod) -> Result<Server<'a>, Stri
         rack: optional("rack"),
         partitions: None,
         stored_topics: Vec::new(),
+        sizes: BTreeMap::new(),
         has_room: optional("memory").is_none(),
     };
     if is_only_controller(&sections) {
@@ -200,8 +209,14 @@ fn server<'a>(outputs: &[&'a ProbeOutput], pod: &Pod) -> Result<Server<'a>, Stri
     // lists.
     let before = optional("stored").unwrap_or_default();
     if !before.is_empty() {
-        let after = Sections::read(outputs, pod, STORED)?.text("stored")?;
-        let after: BTreeSet<&str> = after.lines().collect();
+        let later = Sections::read(outputs, pod, STORED)?;
+        let after: BTreeSet<&str> = later.text("stored")?.lines().collect();
+        let size = |line: &'a str| {
+            let (kibibytes, name) = line.split_once('\t')?;
+            Some((name, kibibytes.parse::<u64>().ok()?.checked_mul(1024)?))
+        };
+        let sizes = later.text("sizes").unwrap_or_default();
+        server.sizes = sizes.lines().filter_map(size).collect();
         server.stored_topics = before
             .lines()
             .filter(|topic| after.contains(topic))

@@ -1,10 +1,17 @@
 # Prints what the probe $probe_id asks for. Only the topics and the voters of the cluster need a JVM. Changes nothing.
 probe_id=$1
 
+log_directories() {
+  directories=$(setting log.dirs)
+  printf '%s\n' "${directories:-$(setting log.dir)}" | tr -d ' ' | tr ',' '\n'
+}
+# Prints the KiB and the name of each partition on this broker's volumes. One may be deleted meanwhile.
+stored_sizes() {
+  log_directories | while read -r directory; do (cd "$directory" && du -sk -- *-[0-9]*) 2>/dev/null || true; done
+}
 # Prints the topics that have a partition on this broker's volumes.
 stored_topics() {
-  directories=$(setting log.dirs)
-  printf '%s\n' "${directories:-$(setting log.dir)}" | tr -d ' ' | tr ',' '\n' | while read -r directory; do
+  log_directories | while read -r directory; do
     for log in "$directory"/*-[0-9]*/partition.metadata; do printf '%s\n' "${log#"$directory"/}"; done
   done | sed -n 's|-[0-9][0-9]*/partition.metadata$||p' | sort -u
 }
@@ -38,6 +45,6 @@ case $probe_id in
     printf '# stored\n%s\n' "$(stored_topics)" ;;
   kafka-topics) print_section topics tool kafka-topics --describe || exit ;;
   kafka-voters) print_section voters tool kafka-metadata-quorum describe --replication || exit ;;
-  kafka-stored) printf '# stored\n%s\n' "$(stored_topics)" ;;
+  kafka-stored) printf '# stored\n%s\n# sizes\n%s\n' "$(stored_topics)" "$(stored_sizes)" ;;
 esac
 echo '# end'

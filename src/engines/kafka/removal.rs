@@ -1,7 +1,7 @@
 //! Removes a broker: moves its partitions to other brokers and removes it from the controller
 //! quorum; unregisters it once its pod is gone.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -15,7 +15,7 @@ use crate::engine::removal::{ClusterAdmin, none_remaining, observed_undo, one_pe
 use crate::engine::script::change_argv;
 use crate::engine::shortage::check_remaining_voters;
 use crate::engine::{Lookup, ProbeAnswers, Removal, RemovalRequest};
-use crate::model::{Known, Objection, Part, Rule, Verdict};
+use crate::model::{Known, Objection, Part, PodName, Rule, Verdict};
 use crate::phrase::{bytes, count, few};
 use crate::plan::{AppliedWhen, Check, Effect, Operation, Step, Timeout, Undo, When};
 
@@ -200,6 +200,7 @@ fn drain(
         objections.push(one_per_run());
     }
 
+    let shares = shares(id, &moved, probed_pods);
     // Even a broker that is empty now may have partitions when the steps run.
     let [first, late, last] = reassign(admin, request.throttle, &targets, &racks, &original);
     let mut before = vec![request.when_safe(first), late];
@@ -212,11 +213,34 @@ fn drain(
         still_empty: Some(admin.check(BrokerState::Dispensable, "has no partition that needs it")),
         rejoined_when: vec![is_in_sync(admin)],
         after: vec![unregister(admin), last],
-        bytes_to_move: (!moved.is_empty())
-            .then(|| Known::unknown("the size of its partitions is unknown")),
+        bytes_to_move: (!moved.is_empty()).then(|| match &shares {
+            Some(shares) => {
+                Known::Value(shares.values().fold(0, |sum, one| one.saturating_add(sum)))
+            }
+            None => Known::unknown("the size of its partitions is unknown"),
+        }),
+        shares,
         drains_data: true,
         ..Removal::default()
     }
+}
+
+/// The bytes that each pod gets with the partitions of the broker `id`; `None` if a size is
+/// unknown.
+fn shares(
+    id: u32,
+    moved: &[(&Partition<'_>, Vec<u32>)],
+    probed_pods: &ProbedPods<'_>,
+) -> Option<BTreeMap<PodName, u64>> {
+    let broker = |id| probed_pods.iter().find(|probed| probed.id() == Some(id));
+    let source = broker(id)?.server()?;
+    let mut shares = BTreeMap::new();
+    for (partition, after) in moved {
+        let target = after.iter().find(|one| !partition.is_on(**one))?;
+        let share: &mut u64 = shares.entry(broker(*target)?.pod.name()).or_default();
+        *share = share.saturating_add(source.size_of(partition)?);
+    }
+    Some(shares)
 }
 
 /// Returns an objection if the replicas of partitions would be in fewer racks than now.

@@ -9,7 +9,12 @@ if [ -z "$password" ]; then
   user=$(env_or_file MONGODB_CLUSTER_MONITOR_USER) password=$(env_or_file MONGODB_CLUSTER_MONITOR_PASSWORD)
 fi
 case $client in mongosh) client_mib=160 ;; *) client_mib=48 ;; esac
-run_client() { CLIENT_USER=${user:-root} CLIENT_PASSWORD=$password CLIENT_DATABASE=$database HOME=/tmp "$client" "$@"; }
+run_client() {
+  # With --nodb, mongosh accepts no flag for a connection, and the old shell reads no file from a connection string.
+  # shellcheck disable=SC2086 # a list
+  if [ "$client" = mongo ]; then set -- $tls_flags "$@"; fi
+  CLIENT_USER=${user:-root} CLIENT_PASSWORD=$password CLIENT_DATABASE=$database HOME=/tmp "$client" "$@"
+}
 evaluate() { # SCRIPT ARGUMENT...
   script=$1
   shift
@@ -21,7 +26,8 @@ evaluate() { # SCRIPT ARGUMENT...
 var isMongosh = typeof process === "object", isRejected = false, args = ['"$arguments"'];
 var login = isMongosh ? [process.env.CLIENT_USER, process.env.CLIENT_PASSWORD, process.env.CLIENT_DATABASE] : cat("/dev/stdin").split("\n");
 function logIn(host) {
-  var server = new Mongo(host || "127.0.0.1:'"${MONGODB_PORT_NUMBER:-27017}"'");
+  var address = host || "127.0.0.1:'"$port"'", tls = "'"$(escaped "$tls_query")"'";
+  var server = new Mongo(isMongosh && tls ? "mongodb://" + address + "/?directConnection=true&" + tls : address);
   // An arbiter has no users, but reports its role without a login.
   // The old shell returns 0 where mongosh throws AuthenticationFailed.
   if (login[1]) try { isRejected = !server.getDB(login[2]).auth(login[0], login[1]); } catch (error) { isRejected = error.code === 18; }

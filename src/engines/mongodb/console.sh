@@ -11,4 +11,5 @@ if [ -n "$password" ]; then
   set -- --eval 'void db.getSiblingDB("admin").auth(process.env.CLIENT_USER, process.env.CLIENT_PASSWORD)' "$@"
 fi
 [ -w "${HOME-}" ] || export HOME=/tmp
-exec "$client" --quiet --port "${MONGODB_PORT_NUMBER:-27017}" "$@"
+# shellcheck disable=SC2086 # a list
+exec "$client" --quiet --port "$port" $tls_flags "$@"

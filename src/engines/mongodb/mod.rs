@@ -56,11 +56,7 @@ const FINGERPRINT: Fingerprint = Fingerprint {
 const ID: &str = "mongodb";
 
 /// The script of `exec`.
-const CONSOLE: &[&str] = &[
-    include_str!("../env_or_file.sh"),
-    include_str!("client.sh"),
-    include_str!("console.sh"),
-];
+const CONSOLE: &[&str] = &[operations::CLIENT, include_str!("console.sh")];
 
 /// The entry in `ENGINES`.
 pub(super) const ENGINE: Engine = Engine {

@@ -6,8 +6,11 @@ use crate::engine::script::change_argv;
 use crate::plan::HELPER_INPUT;
 
 /// Defines `evaluate`, for every script.
-pub(super) const CLIENT: &str =
-    concat!(include_str!("../env_or_file.sh"), include_str!("client.sh"));
+pub(super) const CLIENT: &str = concat!(
+    include_str!("../env_or_file.sh"),
+    include_str!("server.sh"),
+    include_str!("client.sh")
+);
 
 operations! {
     REMOVE = "mongodb.remove" (Host) => |args| script(include_str!("reconfigure.sh"), args);

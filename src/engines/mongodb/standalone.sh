@@ -6,7 +6,7 @@ start_standalone() {
   options=
   if [ "$has_database_directories" = true ]; then options=--directoryperdb; fi
   if [ "$has_index_directory" = true ]; then options="$options --wiredTigerDirectoryForIndexes"; fi
-  password='' MONGODB_PORT_NUMBER=27017
+  password='' port=27017 tls_flags='' tls_query=''
   # shellcheck disable=SC2086 # several words
   mongod --dbpath "$db_path" $options --bind_ip 127.0.0.1 --nounixsocket --wiredTigerCacheSizeGB 0.25 --setParameter ttlMonitorEnabled=false \
     --setParameter disableLogicalSessionCacheRefresh=true >"$TMPDIR/mongod.log" &

@@ -123,6 +123,14 @@ impl Channel {
         self.receiver_state == "Yes"
     }
 
+    /// Whether the receiver thread has stopped because the source cannot send the transactions that
+    /// it needs. MySQL 8 reports error 1236 of the source as 13114.
+    pub(super) fn lacks_binary_log(&self) -> bool {
+        let error = self.receiver_error.as_deref().unwrap_or_default();
+        !self.has_receiver()
+            && (error.starts_with("error 1236:") || error.starts_with("error 13114:"))
+    }
+
     /// Whether the receiver thread is connected, or tries to connect.
     pub(super) fn has_receiver(&self) -> bool {
         self.receiver_state != "No"

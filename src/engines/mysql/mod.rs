@@ -115,8 +115,9 @@ pub(super) const MYSQL: Engine = Engine {
         cpu: "its I/O and replication threads",
     },
     addition: AdditionMethod {
-        joining: Joining::Template(rebuild::check_addition),
+        joining: Joining::Steps(rebuild::addition),
         risk: Some("may start a second primary"),
+        is_verified: true,
         ..AdditionMethod::BY_TEMPLATE
     },
     peer_ports: &[3306, 4444, 4567, 4568, 33061],

@@ -4,14 +4,16 @@
 use super::configuration::configure_copy;
 use super::operations;
 use super::probed_pod::ProbedPods;
-use super::promotion::steps;
+use super::promotion::{PromotionCheck, steps};
 use super::server::Server;
+use crate::engine::condition::Condition;
 use crate::engine::{
-    AdditionRequest, HelperTask, MemberServer, ProbeAnswers, Rebuild, RebuildRequest,
+    Addition, AdditionRequest, HelperTask, MemberServer, OldVolume, ProbeAnswers, Rebuild,
+    RebuildRequest,
 };
 use crate::model::{Authority, Objection, PodName, Rule};
 use crate::phrase::Quote;
-use crate::plan::{AppliedWhen, Operation, Process, Step, Timeout, Undo};
+use crate::plan::{AppliedWhen, Operation, Process, Step, Timeout, Undo, When};
 
 /// The first version of MySQL with the clone plugin.
 const FIRST_WITH_CLONE: &[u32] = &[8, 0, 17];
@@ -42,16 +44,90 @@ pub(super) fn rebuild(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) 
     })
 }
 
-/// Refuses to add a member on empty volumes if the primary cannot be copied.
-pub(super) fn check_addition(
-    answers: &ProbeAnswers<'_>,
+/// Plans the addition of a replica. Its old data may still have the primary of the time of its
+/// removal, and only the attempt shows whether the binary log reaches back that far.
+pub(super) fn addition(answers: &ProbeAnswers<'_>, request: &AdditionRequest<'_>) -> Addition {
+    let topology = answers.topology;
+    if topology.is_peer_cluster() || topology.has_failover_manager() {
+        return Addition::by_template();
+    }
+    let probed_pods = answers.parse(Server::read);
+    if let Some(objection) = check_server_id(&probed_pods, request) {
+        return Addition::new(OldVolume::CatchesUp).refuse(objection);
+    }
+    if !request.reuses_volume {
+        return Addition {
+            objections: Vec::from_iter(check_copy(answers)),
+            ..Addition::by_template()
+        };
+    }
+
+    let primary = request.primary(answers).filter(|one| one.host.is_some());
+    let Some((primary, server)) =
+        primary.and_then(|one| Some((one, probed_pods.answer_of(&one.pod.name).ok()?)))
+    else {
+        return Addition::by_template();
+    };
+    let name = request.name.as_str();
+    let mut requires = request.has_started(primary);
+    requires.push(PromotionCheck::HasSource.of(name, format!("{name} has started as a replica")));
+    let follows = PromotionCheck::Follows {
+        primary: primary.pod.name.clone(),
+    }
+    .of(name, format!("{name} replicates from {}", primary.pod.name));
+    let follow = Step {
+        when: When::UnlessApplied,
+        requires,
+        applied_when: AppliedWhen::Observed(follows.clone()),
+        ensures: vec![follows],
+        ..steps::replicate_from(&request.server(), primary, server)
+    };
+    Addition {
+        after: vec![follow],
+        ..Addition::new(OldVolume::CatchesUp)
+    }
+}
+
+/// Refuses if the template gives each of its pods the same `server_id`. A primary serves only one
+/// replica of an ID, and disconnects the other.
+fn check_server_id(
+    probed_pods: &ProbedPods<'_>,
     request: &AdditionRequest<'_>,
 ) -> Option<Objection> {
-    let topology = answers.topology;
-    if request.reuses_volume || topology.is_peer_cluster() || topology.has_failover_manager() {
-        return None;
-    }
-    check_copy(answers)
+    let set = request.workload;
+    let (sibling, server) = probed_pods
+        .responding()
+        .find(|(probed, _)| set.ordinal_of(probed.name()).is_some())?;
+    let settings = request.launch_settings.iter();
+    let mut words = settings.flat_map(|setting| setting.split_whitespace());
+    let is_literal = words.any(|word| {
+        let option = word.to_lowercase().replace('_', "-");
+        option.ends_with(&format!("server-id={}", server.id))
+            && (option.starts_with("--") || option.starts_with('m'))
+    });
+    // The official images compute no ID, and a file that no container has written is the same in
+    // all pods.
+    let containers = &set.template.containers;
+    let own = containers
+        .iter()
+        .find(|one| one.name == request.container)?;
+    let is_from_file = own.uses_image_entrypoint
+        && set.template.init_images.is_empty()
+        && !own.image.contains("bitnami")
+        && matches!(own.image_base(), "mysql" | "mariadb")
+        && !request.launch_settings.iter().any(|one| one.contains('$'));
+    (is_literal || is_from_file).then(|| {
+        let reason = format!(
+            "{} would get the server_id {} of {}",
+            request.name,
+            server.id,
+            sibling.name()
+        );
+        Rule::Settings
+            .permanent(reason)
+            .requirement("each member needs a server_id of its own")
+            .fix("derive --server-id from the ordinal of the pod in the template")
+    })
 }
 
 /// Refuses if no exact copy of the primary is possible. With the override, the member starts empty,

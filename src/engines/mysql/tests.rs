@@ -652,6 +652,7 @@ fn removal(
     let workload = Workload::default();
     let remaining = pods[..2].iter().map(|pod| (*pod, None)).collect();
     let request = RemovalRequest {
+        removed_later: Vec::new(),
         throttle: None,
         workload: &workload,
         name: "db-2".into(),
@@ -728,6 +729,7 @@ fn a_member_with_replicas_or_errant_transactions_is_not_removed() {
     };
     let workload = Workload::default();
     let request = RemovalRequest {
+        removed_later: Vec::new(),
         throttle: None,
         workload: &workload,
         name: "db-2".into(),

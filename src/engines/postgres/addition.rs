@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use super::operations::{CLONE, CONNINFO};
+use super::operations::{CLONE, CONNINFO, INSPECT_OLD_DATA, OLDEST_WAL};
 use super::promotion::{Address, create_slots, drop_unused_slots, replicate_from, streams_from};
 use super::server::Server;
 use super::topology::{ProbedPods, read_pods};
@@ -12,9 +12,9 @@ use crate::engine::{
     Addition, AdditionRequest, HelperTask, MemberServer, OldVolume, ProbeAnswers, Rebuild,
     RebuildRequest,
 };
-use crate::model::{Known, Objection, PodName, Role, Rule, Topology, Uid, Workload};
+use crate::model::{Known, Objection, PodName, Role, Rule, Topology, Workload};
 use crate::phrase::Quote;
-use crate::plan::{AppliedWhen, Check, ObjectRef, RolesHave, SetHas, Step, When};
+use crate::plan::{AppliedWhen, Step, When};
 
 /// Plans the addition of a standby.
 pub(super) fn addition(answers: &ProbeAnswers<'_>, request: &AdditionRequest<'_>) -> Addition {
@@ -37,12 +37,13 @@ pub(super) fn addition(answers: &ProbeAnswers<'_>, request: &AdditionRequest<'_>
         Some(Some("lost")) => {
             OldVolume::Stale(format!("slot {own_slot} was invalidated: WAL is missing"))
         }
-        Some(_) => OldVolume::CatchesUp,
-        None => OldVolume::Unknown(format!(
-            "{} has no slot {own_slot}, and may have removed WAL",
-            primary.pod.name
-        )),
+        Some(_) | None => OldVolume::CatchesUp,
     });
+    if let Ok(server) = probed_pods.answer_of(&primary.pod.name)
+        && let Some(objection) = check_sends_wal(&primary.pod.name, server)
+    {
+        return addition.refuse(objection);
+    }
     if !request.reuses_volume {
         addition
             .objections
@@ -50,6 +51,13 @@ pub(super) fn addition(answers: &ProbeAnswers<'_>, request: &AdditionRequest<'_>
         addition.is_cloned_by_template = addition.objections.is_empty();
         return addition;
     }
+    if found.is_none() {
+        match inspection(primary, &probed_pods) {
+            Some(task) => addition.inspection = Some(task),
+            None => addition.old_volume = OldVolume::Unknown("its directory is unknown".to_owned()),
+        }
+    }
+
     let standbys: Vec<_> = topology
         .members
         .iter()
@@ -69,21 +77,6 @@ pub(super) fn addition(answers: &ProbeAnswers<'_>, request: &AdditionRequest<'_>
             .before
             .extend(create_slots(primary, std::slice::from_ref(&slot)));
     }
-    // The pod has no uid yet: its PVCs identify it.
-    let pod = ObjectRef {
-        name: name.to_string(),
-        uid: Uid::default(),
-    };
-    let standby = MemberServer {
-        pod,
-        container: request.container.clone(),
-        host: None,
-    };
-    let ordinals = request
-        .workload
-        .replicas
-        .saturating_add(request.added_before)
-        .saturating_add(1);
     // Its volume still has the primary of the time of its removal.
     addition.after.push(Step {
         // Without another standby as an example, it might stream without the new slot.
@@ -92,14 +85,47 @@ pub(super) fn addition(answers: &ProbeAnswers<'_>, request: &AdditionRequest<'_>
         } else {
             When::UnlessApplied
         },
-        requires: vec![
-            Check::Set(SetHas::ReadyPods(ordinals)),
-            Check::Roles(RolesHave::Primary(primary.name())),
-        ],
+        requires: request.has_started(primary),
         applied_when: AppliedWhen::Observed(streams_from(name.as_str(), &primary.pod.name)),
-        ..replicate_from(&standby, &primary.pod.name, &address, &slot)
+        ..replicate_from(&request.server(), &primary.pod.name, &address, &slot)
     });
     addition
+}
+
+fn check_sends_wal(name: &str, primary: &Server) -> Option<Objection> {
+    let settings = &primary.settings;
+    let senders = settings.max_wal_senders.as_deref();
+    let senders = senders.and_then(|number| number.parse::<usize>().ok());
+    let reason = if settings.wal_level.as_deref() == Some("minimal") {
+        format!("wal_level is minimal on {name}")
+    } else if senders.is_some_and(|senders| senders <= primary.standbys.len()) {
+        format!("{name} has no free WAL sender")
+    } else {
+        return None;
+    };
+    let objection = Rule::Settings.permanent(reason);
+    Some(
+        objection
+            .requirement("a standby needs wal_level = replica, and one of max_wal_senders")
+            .fix(format!("change these settings, and restart {name}")),
+    )
+}
+
+/// Without a slot, only the old data itself tells which WAL it needs.
+fn inspection(primary: &MemberServer, probed_pods: &ProbedPods<'_>) -> Option<HelperTask> {
+    // The StatefulSets of a database may have different directories.
+    let server = probed_pods
+        .servers()
+        .max_by_key(|server| server.in_recovery)?;
+    let directory = server.settings.data_directory.as_deref()?;
+    let description = format!(
+        "check in a helper pod that the old data can catch up with {}",
+        primary.pod.name
+    );
+    Some(HelperTask {
+        input: Some(primary.process(OLDEST_WAL.with(&[]))),
+        ..HelperTask::alone(description, INSPECT_OLD_DATA.with(&[directory]))
+    })
 }
 
 /// Plans the rebuild of a standby.

@@ -187,12 +187,17 @@ operations! {
         => |args| pgbouncer::script(include_str!("pgbouncer/disconnect.sh"), args);
     CLONE = "postgres.clone" (Path, Host, Number, Optional(&Word)) [Path]
         => |args| helper_script(include_str!("clone.sh"), "ok", args);
+    OLDEST_WAL = "postgres.oldest-wal" () => |args| script(include_str!("oldest-wal.sh"), args);
+    /// The data directory.
+    INSPECT_OLD_DATA = "postgres.inspect-old-data" (Path)
+        => |args| change_argv(include_str!("inspect-old-data.sh"), &[HELPER_INPUT, args[0]]);
 }
 
 pub(super) const PIPES: &[(Definition, Definition)] = &[
     (CONNINFO, CLONE),
     (CONNINFO, REJOIN),
     (EXPORT_CONFIGURATION, IMPORT_CONFIGURATION),
+    (OLDEST_WAL, INSPECT_OLD_DATA),
     (SHOW_CONNINFO, CONFIGURE_STANDBY),
     (SHOW_CONNINFO, TAKE_PLACE),
     (TRANSFER_WAL, RECORD_ARCHIVE_GAP),

@@ -52,6 +52,7 @@ SELECT jsonb_build_object(
         ELSE current_setting('kubectl_stateful.wal_file', true) END,
     'history', current_setting('kubectl_stateful.history', true),
     'older_directory', current_setting('kubectl_stateful.older_directory', true),
+    'linked', current_setting('kubectl_stateful.linked', true),
     'current_lsn', CASE WHEN NOT me.in_recovery THEN pg_current_wal_lsn() END,
     'flush_lsn', CASE WHEN NOT me.in_recovery THEN pg_current_wal_flush_lsn() END,
     'receive_lsn', CASE WHEN me.in_recovery THEN pg_last_wal_receive_lsn() END,

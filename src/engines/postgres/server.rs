@@ -45,6 +45,8 @@ pub(in crate::engines) struct Server {
     pub(super) started: Option<i64>,
     /// The result of `older_directory.sh`.
     pub(super) older_directory: Option<String>,
+    /// The directories to which its data directory links, each after a colon.
+    pub(super) linked: Option<String>,
     /// The user of the query.
     pub(super) user: String,
     /// Whether that user can read all statistics, including other users' sessions.

@@ -211,6 +211,10 @@ fn member(
         connections: server.connections(),
         system_id: server.system_identifier.clone(),
         data_directory: server.settings.data_directory.clone(),
+        linked_directories: (server.linked.iter())
+            .flat_map(|paths| paths.split(':').skip(1))
+            .map(str::to_owned)
+            .collect(),
         older_directory: server
             .older_directory
             .as_deref()

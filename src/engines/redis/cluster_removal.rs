@@ -1,22 +1,25 @@
-//! Removal of a node from a Redis Cluster: it must serve no slots; then all other nodes forget it,
-//! and it forgets them.
+//! Removal of a node from a Redis Cluster: the slots of a master move to the remaining ones; then
+//! all other nodes forget it, and it forgets them.
 
 use serde::{Deserialize, Serialize};
 
-use super::cluster::{ClusterView, slots};
+use super::cluster::{ClusterNode, ClusterView, slots};
 use super::nodes::{ListedNode, Nodes};
 use super::topology::{ProbedPod, ProbedPods, read_pods};
 use crate::engine::condition::{Condition, WithId};
-use crate::engine::removal::{current_objections, observed_undo, other_cluster};
-use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
+use crate::engine::removal::{current_objections, none_remaining, observed_undo, other_cluster};
+use crate::engine::{MemberServer, ProbeAnswers, Removal, RemovalRequest};
 use crate::engines::redis::operations;
-use crate::model::{Known, Objection, ObjectionKind, Recipient, Rule, Verdict};
-use crate::phrase::{count, few};
-use crate::plan::{Check, Step, Timeout};
+use crate::model::{Objection, ObjectionKind, Recipient, Rule, Verdict};
+use crate::phrase::{bytes, count, few};
+use crate::plan::{Check, Step, Timeout, Undo, When};
 
 /// The other nodes forget it one after another. A forgotten node is banned for a minute before it
 /// can be added again.
 const REMOVAL_TIMEOUT: Timeout = Timeout::seconds(180);
+
+/// Moving the keys of a large master takes hours.
+const SPREAD_TIMEOUT: Timeout = Timeout::seconds(24 * 60 * 60);
 
 /// With fewer masters there is no majority after the failure of one.
 const MIN_MASTERS: usize = 3;
@@ -46,29 +49,119 @@ pub(super) fn removal(
             ..Removal::default()
         };
     }
+
     let mut objections = blocker_objections(answers, request);
-    objections.extend(check_no_slots(probed, &nodes.myself, &view));
-    objections.extend(check_min_masters(&nodes.myself, &view));
     objections.extend(check_no_outside_nodes(probed, &view));
-    let followers: Vec<String> = view
-        .replicas(&nodes.myself.id)
-        .map(|entry| view.display_name(entry))
-        .collect();
-    if !followers.is_empty() {
-        let reason = format!("{} has replicas: {}", probed.name(), few(&followers));
-        let cascade = Rule::Cascade.permanent(reason);
-        objections.push(
-            cascade.fix("make them replicate from another master first (`CLUSTER REPLICATE`)"),
-        );
+    let (remaining, removed): (Vec<_>, Vec<_>) = view.serving_masters().partition(|master| {
+        view.probed_pod(master).is_none_or(|probed| {
+            request.remains(probed.pod) && !request.removed_later.contains(&probed.pod.name())
+        })
+    });
+    let own_shard = nodes.myself.master.as_ref().unwrap_or(&nodes.myself.id);
+    let emptied = removed.iter().find(|master| master.node.id == *own_shard);
+    let mut remove = removal_step(request, probed, &nodes.myself);
+    let Some(emptied) = emptied else {
+        objections.extend(check_no_replicas(probed, &nodes.myself, &view));
+        return Removal {
+            drains_data: true,
+            ..Removal::in_one_step(remove, objections)
+        };
+    };
+
+    // The slots move before any node of their shard is removed, so that they always have a replica.
+    objections.retain(|objection| objection.rule != Rule::LastReplica);
+    objections.extend(check_min_masters(remaining.len()));
+    objections.extend(check_memory(&removed, &remaining, &view));
+    if let Some(step) = &mut remove {
+        step.undo = Undo::Impossible {
+            why: "its shard no longer exists".into(),
+        };
     }
+    let mut removal = Removal::in_one_step(remove, objections);
+    let spread = spread_step(request, emptied, &remaining, &view);
+    if spread.is_none() {
+        let why = format!("the slots of {} cannot move", view.display_name(emptied));
+        let rule = "its pod must respond, and another master must remain";
+        let objection = Rule::CopyKept.permanent(why).requirement(rule);
+        removal.objections.push(objection);
+    }
+    removal.before.splice(..0, spread);
     Removal {
         drains_data: true,
-        ..Removal::in_one_step(removal_step(request, probed, &nodes.myself), objections)
+        ..removal
     }
 }
 
-/// Returns the blockers for stopping the node, which apply to its removal, too. Its slots are
-/// handled in `check_no_slots`.
+/// Builds the step that spreads the slots of a master evenly over the `remaining` ones.
+fn spread_step(
+    request: &RemovalRequest<'_>,
+    master: &ClusterNode<'_>,
+    remaining: &[&ClusterNode<'_>],
+    view: &ClusterView<'_>,
+) -> Option<Step> {
+    let probed = view.probed_pod(master).filter(|_| !remaining.is_empty())?;
+    let server = MemberServer::in_container(probed.pod, request.container.clone()?);
+    let (name, id) = (probed.name(), master.node.id.as_str());
+    let ids = remaining.iter().map(|master| master.node.id.as_str());
+    let arguments: Vec<&str> = std::iter::once(id).chain(ids).collect();
+    let description = format!(
+        "spread the {} of {name} over {} (redis-cli --cluster reshard)",
+        slots(master.node.slots),
+        count(remaining.len(), "master")
+    );
+    let effect = server.poll(description, operations::SPREAD_SLOTS.with(&arguments));
+    let is_empty = WithId::new(id, NodeState::Empty).of(name, format!("{name} has no slots"));
+    let undo = Undo::Impossible {
+        why: "`redis-cli --cluster rebalance` moves slots back".into(),
+    };
+    Some(request.when_safe(Step {
+        when: When::UnlessApplied,
+        ..Step::observed(effect, is_empty, undo, SPREAD_TIMEOUT)
+    }))
+}
+
+/// A master at its `maxmemory` evicts keys, or refuses those that it gets.
+fn check_memory(
+    removed: &[&ClusterNode<'_>],
+    remaining: &[&ClusterNode<'_>],
+    view: &ClusterView<'_>,
+) -> Option<Objection> {
+    let server = |master: &&ClusterNode<'_>| view.probed_pod(master)?.server();
+    let used = |master: &&ClusterNode<'_>| server(master)?.memory_used;
+    let moved: u64 = removed.iter().filter_map(used).sum();
+    let share = moved.checked_div(remaining.len().try_into().ok()?)?;
+    remaining.iter().find_map(|master| {
+        let free = server(master)?.memory_limit?.saturating_sub(used(master)?);
+        (free < share).then(|| {
+            let name = view.display_name(master);
+            let reason = format!("{name} has {} free below its maxmemory", bytes(free));
+            let rule = format!("each remaining master gets about {}", bytes(share));
+            let objection = Rule::Fit.permanent(reason).requirement(rule);
+            objection.fix("raise maxmemory first")
+        })
+    })
+}
+
+/// The replicas of a master without slots would be left without one.
+fn check_no_replicas(
+    probed: &ProbedPod<'_>,
+    myself: &ListedNode,
+    view: &ClusterView<'_>,
+) -> Option<Objection> {
+    let followers: Vec<String> = view
+        .replicas(&myself.id)
+        .map(|entry| view.display_name(entry))
+        .collect();
+    (!followers.is_empty()).then(|| {
+        let reason = format!("{} has replicas: {}", probed.name(), few(&followers));
+        Rule::Cascade
+            .permanent(reason)
+            .fix("make them replicate from another master first (`CLUSTER REPLICATE`)")
+    })
+}
+
+/// Returns the blockers for stopping the node, which apply to its removal, too. Its slots move
+/// first.
 #[expect(
     clippy::wildcard_enum_match_arm,
     reason = "all other rules apply as they are"
@@ -91,42 +184,6 @@ fn blocker_objections(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     refined.collect()
 }
 
-/// The slots of a master must be migrated before its removal.
-fn check_no_slots(
-    probed: &ProbedPod<'_>,
-    myself: &ListedNode,
-    view: &ClusterView<'_>,
-) -> Option<Objection> {
-    if myself.master.is_some() || myself.slots == 0 {
-        return None;
-    }
-    let keys = match probed.server().map(|server| &server.keys) {
-        Some(Known::Value(keys)) => count(keys, "key"),
-        Some(Known::Unknown(_)) | None => "an unknown number of keys".to_owned(),
-    };
-    let reason = format!(
-        "{} is the master of {} with {keys}",
-        probed.name(),
-        slots(myself.slots)
-    );
-    let target = view
-        .serving_masters()
-        .find(|entry| entry.node.id != myself.id);
-    let to = target.map_or("ID", |entry| entry.node.id.as_str());
-    let reshard = crate::phrase::command(
-        "redis-cli --cluster reshard 127.0.0.1:{} --cluster-from {} --cluster-to {} \
-         --cluster-slots {}",
-        &[&myself.port, &myself.id, &to, &myself.slots],
-    );
-    let hint = format!("move them first: `{reshard}` inside {}", probed.name());
-    Some(
-        Rule::CopyKept
-            .permanent(reason)
-            .requirement("only a master without slots can be removed")
-            .fix(hint),
-    )
-}
-
 /// The removal logs in to all other nodes, and any pod can join the cluster bus without a login.
 fn check_no_outside_nodes(probed: &ProbedPod<'_>, view: &ClusterView<'_>) -> Option<Objection> {
     let outside: Vec<String> = view
@@ -147,12 +204,8 @@ fn check_no_outside_nodes(probed: &ProbedPod<'_>, view: &ClusterView<'_>) -> Opt
 }
 
 /// Enough masters must remain to detect the failure of one and agree on it.
-fn check_min_masters(myself: &ListedNode, view: &ClusterView<'_>) -> Option<Objection> {
-    let left = view
-        .serving_masters()
-        .filter(|entry| entry.node.id != myself.id)
-        .count();
-    (myself.master.is_none() && left < MIN_MASTERS).then(|| {
+fn check_min_masters(left: usize) -> Option<Objection> {
+    (left < MIN_MASTERS).then(|| {
         let reason = format!("{} with slots would remain", count(left, "master"));
         let rule = format!("at least {MIN_MASTERS} masters must remain to agree on a failure");
         Rule::Tolerance.permanent(reason).requirement(rule)
@@ -209,6 +262,8 @@ fn removed_check(probed: &ProbedPod<'_>, myself: &ListedNode) -> Check {
 #[derive(Serialize, Deserialize)]
 #[serde(tag = "code", rename_all = "kebab-case")]
 pub(super) enum NodeState {
+    /// It has no slots, and no node lists a replica of it.
+    Empty,
     Left,
     /// `master` is a node ID, or empty if it is a master itself.
     Joined {
@@ -220,10 +275,31 @@ impl Condition for WithId<NodeState> {
     fn judge(&self, pod: &str, answers: &ProbeAnswers<'_>) -> Verdict {
         let probed_pods = read_pods(answers.pods, answers.outputs);
         match &self.condition {
+            NodeState::Empty => is_empty(pod, &self.id, &probed_pods),
             NodeState::Left => is_removed(pod, &self.id, &probed_pods),
             NodeState::Joined { master } => has_rejoined(pod, &self.id, master, &probed_pods),
         }
     }
+}
+
+/// Judges whether all nodes agree that a master has neither slots nor replicas.
+fn is_empty(name: &str, id: &str, probed_pods: &ProbedPods<'_>) -> Verdict {
+    let judge = |probed: &ProbedPod<'_>| {
+        let Some(nodes) = probed.nodes() else {
+            return Verdict::unknown(format!("the node list of {} is unknown", probed.name()));
+        };
+        let left = nodes.node(id).map_or(0, |node| node.slots);
+        let replicas = nodes
+            .all()
+            .filter(|node| node.master.as_deref() == Some(id));
+        none_remaining(left as usize, "slot", &format!("on {name}")).and(none_remaining(
+            replicas.count(),
+            "replica",
+            &format!("following {name}"),
+        ))
+    };
+    let verdicts = probed_pods.iter().map(judge);
+    verdicts.fold(Verdict::Passes, Verdict::and)
 }
 
 /// Judges whether no other node lists the removed one.

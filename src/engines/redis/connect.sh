@@ -6,16 +6,19 @@ replies() {
   if pong=$(cli PING 2>&1 </dev/null); then return 0; fi
   case $pong in *'max number of clients'*) ;; *) return 1 ;; esac
 }
-# Prints the address in the title of the server: `*:6379`, or `unixsocket:PATH`.
+# Prints the address in the title of the server, or of the sentinel: `*:6379`, or `unixsocket:PATH`.
 titled_address() {
   for process in /proc/[0-9]*; do
     read -r program <"$process/comm" || continue
-    case $program in redis-server | valkey-server) ;; *) continue ;; esac
+    case $program in redis-server | valkey-server | redis-sentinel | valkey-sentinel) ;; *) continue ;; esac
     read -r _ address mode <"$process/cmdline" || true
     case $address$mode in
-      *sentinel* | *kubectl-stateful*) ;;
-      *:*) echo "$address" && return ;;
+      *kubectl-stateful*) continue ;;
+      *:*sentinel*) titled=sentinel ;;
+      *:*) titled=server ;;
+      *) continue ;;
     esac
+    if [ "$titled" = "$server_kind" ]; then echo "$address" && return; fi
   done 2>/dev/null
 }
 find_address() {
@@ -68,6 +71,18 @@ print_administrator() {
     if [ -n "$secret" ]; then printf '%s\n' "$account ${secret%% *}" && break; fi
   done
 }
+# Prints the first variables of the container whose names suggest a password.
+print_secret_variables() {
+  found=0
+  export -p | while read -r _ assignment rest; do
+    case $assignment in -*) assignment=$rest ;; esac
+    variable=${assignment%%=*}
+    case $variable in *[!A-Z0-9_]* | PWD | OLDPWD | *_FILE | *_HOST | *_PORT*) continue ;; *PASS* | *PW* | *AUTH* | *SECRET*) ;; *) continue ;; esac
+    echo "$variable"
+    found=$((found + 1))
+    [ "$found" -lt 4 ] || break
+  done
+}
 find_login() {
   tried_logins="${newline}default $password$newline"
   account=$(env_or_file REDIS_USERNAME VALKEY_USERNAME REDIS_USER VALKEY_USER)
@@ -84,6 +99,10 @@ find_login() {
   if try_login '' "${shared_password-}"; then return; fi
   account=$(print_administrator)
   if try_login "${account%% *}" "${account#* }"; then return; fi
+  # An argument may take the password from a variable of any name.
+  for variable in $(print_secret_variables); do
+    if try_login '' "$(env_or_file "$variable")"; then return; fi
+  done
   # The error of the next command distinguishes a rejected password from a missing one.
   password=${password:-$secret}
   if [ -n "${first_login-}" ]; then log_in_as '' ''; else log_in_as '' "$password"; fi
@@ -98,4 +117,7 @@ if [ "$server_kind" = server ]; then
     guess_directives
     find_login ;;
   esac
+else
+  address=$(titled_address)
+  port=$(first_number "${address##*:}" "$port")
 fi

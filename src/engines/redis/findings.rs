@@ -168,7 +168,8 @@ fn sentinel_findings(workload: &Workload, probed_pods: &ProbedPods<'_>) -> Vec<F
             one.others.len() + 1,
         );
         // A master usually fails together with the sentinel in its pod.
-        if stale > 0 && (listed - stale - 1) * 2 <= listed {
+        let is_beside_server = probed.details.sentinel.is_some();
+        if is_beside_server && stale > 0 && (listed - stale - 1) * 2 <= listed {
             blocked.get_or_insert(format!(
                 "{stale} of {listed} no longer exist, so without the one of the master they have \
                  no majority"

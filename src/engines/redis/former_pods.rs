@@ -14,7 +14,7 @@ use crate::model::{Known, Verdict};
 use crate::plan::{AppliedWhen, Effect, Process, Step, Timeout, Undo, When};
 
 /// A sentinel refreshes its view of the servers every 10 s.
-const RESET_TIMEOUT: Timeout = Timeout::seconds(120);
+pub(super) const RESET_TIMEOUT: Timeout = Timeout::seconds(120);
 
 /// The pods whose sentinels differ: all with one of their own, or else one that sees those in other
 /// pods.

@@ -24,6 +24,7 @@ mod recognise;
 mod removal;
 mod resync;
 mod sentinel;
+mod sentinel_set;
 mod server;
 mod topology;
 
@@ -34,12 +35,12 @@ use crate::engine::condition::{WithId, judge};
 use crate::engine::data_directory::DataFormat;
 use crate::engine::script::console_argv;
 use crate::engine::{
-    AdditionMethod, Copies, Engine, FixedSettings, FollowEmpty, Operations, Promoter,
+    AdditionMethod, Copies, Engine, FixedSettings, FollowEmpty, Joining, Operations, Promoter,
     RemovalMethod, Restart, Resync,
 };
 use crate::model::DumpMethod;
 pub(crate) use probe::{has_withheld_password, password_probe};
-pub(crate) use recognise::runs_sentinel;
+pub(crate) use recognise::{only_sentinel, runs_sentinel};
 
 /// The beginning of every script that connects to a server or a sentinel.
 const CLIENT: &str = concat!(
@@ -62,13 +63,14 @@ pub(super) const ENGINE: Engine = Engine {
     title: "Redis",
     data_format: Some(DataFormat::Redis),
     is_verified: true,
-    recognition: &recognise::FINGERPRINT,
+    recognition: &recognise::ServerOrSentinel,
     probes: |_, pod, container| probe::probes(pod, container),
     read: topology::topology,
     removal: RemovalMethod::Steps(removal::removal),
     conditions: &[
         judge::<removal::RemovalCheck>,
         judge::<former_pods::Listing>,
+        judge::<sentinel_set::Peers>,
         judge::<WithId<cluster_removal::NodeState>>,
         judge::<promotion::PromotionCheck>,
     ],
@@ -98,10 +100,17 @@ pub(super) const ENGINE: Engine = Engine {
         program: "redis-cli --rdb -",
         extension: "rdb",
     }),
-    console: |_, _, words| Some(console_argv(CONSOLE, &[&["server"], words].concat())),
+    console: |workload, _, words| {
+        let kind = match only_sentinel(&workload.template.containers) {
+            Some(_) => "sentinel",
+            None => "server",
+        };
+        Some(console_argv(CONSOLE, &[&[kind], words].concat()))
+    },
     operations: Operations {
         pipes: operations::PIPES,
         cleanups: operations::CLEANUPS,
+        slow: &[operations::SPREAD_SLOTS],
         ..operations::OPERATIONS
     },
     copies: Copies {
@@ -114,6 +123,7 @@ pub(super) const ENGINE: Engine = Engine {
         cpu: "io-threads",
     },
     addition: AdditionMethod {
+        joining: Joining::Steps(resync::addition),
         risk: Some("may start a second primary"),
         is_verified: true,
         ..AdditionMethod::BY_TEMPLATE

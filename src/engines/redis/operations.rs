@@ -20,6 +20,10 @@ operations! {
     REMOVE_NODE = "redis.remove-node" (Word) => |args| {
         server(concat!(include_str!("../recipients.sh"), include_str!("remove-node.sh")), args)
     };
+    /// The node ID of the master, and those of the masters that get its slots.
+    SPREAD_SLOTS = "redis.spread-slots" (Word, Word) [Word] => |args| {
+        server(concat!(include_str!("../recipients.sh"), include_str!("spread-slots.sh")), args)
+    };
     RESET_SENTINEL = "redis.reset-sentinel" (Text)
         => |args| sentinel(include_str!("reset-sentinel.sh"), args);
     TEST_CONNECTION = "redis.test-connection" (Host, Number)

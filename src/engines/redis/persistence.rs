@@ -10,7 +10,7 @@
 use super::former_pods::{Former, forget};
 use super::server::{NextStart, Server};
 use super::topology::{ProbedPod, ProbedPods, read_pods};
-use super::{modules, operations};
+use super::{modules, operations, sentinel_set};
 use crate::engine::{Maintenance, MemberServer, ProbeAnswers, StopRequest};
 use crate::model::{Known, Pod, Workload};
 use crate::plan::{AppliedWhen, Effect, Returns, Step, Timeout, Undo};
@@ -166,6 +166,9 @@ pub(super) enum Need {
 pub(super) fn maintenance(answers: &ProbeAnswers<'_>, stop: &StopRequest<'_>) -> Maintenance {
     let name = stop.member.name.as_str();
     let probed_pods = read_pods(answers.pods, answers.outputs);
+    if sentinel_set::is_one(stop.member.workload) {
+        return sentinel_set::maintenance(&probed_pods, stop);
+    }
     let mut maintenance = keep_data(&probed_pods, stop).unwrap_or_default();
 
     if let Ok(server) = probed_pods.answer_of(name)

@@ -29,7 +29,7 @@ const SENTINEL_SCRIPT: &str = concat!(
     include_str!("probe-sentinel.sh")
 );
 
-/// Builds the probes of a pod: one for its server, and one for its sentinel if it has one.
+/// Builds the probes of a pod: one for its server, and one for its sentinel, if it has them.
 pub(super) fn probes(pod: &Pod, container: &ContainerName) -> Vec<Probe> {
     let arguments = if recognise::sentinel(pod).is_some() {
         &["server"][..]
@@ -46,7 +46,9 @@ pub(super) fn probes(pod: &Pod, container: &ContainerName) -> Vec<Probe> {
         container,
         argv: probe_argv(&[CLIENT, SENTINEL_SCRIPT].concat(), &["sentinel"]),
     });
-    std::iter::once(server).chain(sentinel).collect()
+    let has_server = recognise::only_sentinel(&pod.containers).is_none();
+    let server = has_server.then_some(server);
+    server.into_iter().chain(sentinel).collect()
 }
 
 /// Whether a sentinel has asked the probe for the password in vain; see `use_sentinel`.

@@ -1,8 +1,27 @@
 //! How Redis and Valkey are recognised, and which containers of a pod are the server and the
 //! sentinel.
 
-use crate::engine::fingerprint::{Fingerprint, Recognition, split_name};
-use crate::model::{ContainerName, ContainerSpec, Pod};
+use crate::engine::fingerprint::{Evidence, Fingerprint, Recognition, split_name};
+use crate::model::{ContainerName, ContainerSpec, Pod, Workload};
+
+/// Recognises servers, and sentinels in pods of their own.
+pub(super) struct ServerOrSentinel;
+
+impl Recognition for ServerOrSentinel {
+    fn recognise(&self, workload: &Workload) -> Option<Evidence> {
+        match only_sentinel(&workload.template.containers) {
+            Some(sentinel) => Some(Evidence::image(sentinel)),
+            None => FINGERPRINT.recognise(workload),
+        }
+    }
+
+    fn container(&self, pod: &Pod) -> Option<ContainerName> {
+        match only_sentinel(&pod.containers) {
+            Some(sentinel) => Some(sentinel.name.clone()),
+            None => FINGERPRINT.container(pod),
+        }
+    }
+}
 
 /// The fingerprint. Port 6379 alone is not enough: proxies and compatible servers use it, too.
 pub(super) const FINGERPRINT: Fingerprint = Fingerprint {
@@ -33,7 +52,7 @@ pub(super) const FINGERPRINT: Fingerprint = Fingerprint {
         "client",
         "shake",
     ],
-    ports: &[&[6379, 16379], &[6379, SENTINEL_PORT]],
+    ports: &[&[SERVER_PORT, 16379], &[SERVER_PORT, SENTINEL_PORT]],
     variables: &[
         "REDIS_REPLICATION_MODE",
         "VALKEY_REPLICATION_MODE",
@@ -48,8 +67,32 @@ const SENTINEL: &str = "sentinel";
 /// Default port of a sentinel.
 const SENTINEL_PORT: u16 = 26379;
 
-/// Returns the container of the sentinel that runs in the same pod as a server.
+/// Default port of a server.
+const SERVER_PORT: u16 = 6379;
+
+/// The sentinel of a pod that has no server.
+pub(crate) fn only_sentinel(containers: &[ContainerSpec]) -> Option<&ContainerSpec> {
+    let mut of_redis = containers
+        .iter()
+        .filter(|one| FINGERPRINT.has_server_image(one));
+    let is_sentinel_image =
+        |one: &&ContainerSpec| matches!(one.image_base(), "redis-sentinel" | "valkey-sentinel");
+    let may_serve = containers
+        .iter()
+        .any(|one| one.ports.contains(&SERVER_PORT));
+    match (of_redis.next(), of_redis.next()) {
+        _ if may_serve => None,
+        (Some(only), None) if is_sentinel(only) => Some(only),
+        (None, _) => containers.iter().find(is_sentinel_image),
+        (Some(_), _) => None,
+    }
+}
+
+/// Returns the container of the sentinel of a pod.
 pub(super) fn sentinel(pod: &Pod) -> Option<ContainerName> {
+    if let Some(only) = only_sentinel(&pod.containers) {
+        return Some(only.name.clone());
+    }
     let server = FINGERPRINT.container(pod);
     let mut others = pod
         .containers
@@ -77,7 +120,7 @@ fn is_sentinel(container: &ContainerSpec) -> bool {
     let is_exporter = |word: &String| word == "exporter" || word == "metrics";
     let named = image.iter().chain(&name).any(|word| word == SENTINEL)
         && !image.iter().chain(&name).any(is_exporter);
-    named || container.ports.contains(&SENTINEL_PORT)
+    named || container.starts_sentinel || container.ports.contains(&SENTINEL_PORT)
 }
 
 #[cfg(test)]
@@ -139,6 +182,27 @@ mod tests {
             None,
             "sentinels in a StatefulSet of their own have no data"
         );
+    }
+
+    #[test]
+    fn a_pod_has_only_a_sentinel_if_nothing_in_it_may_be_a_server() {
+        let by_command = ContainerSpec {
+            starts_sentinel: true,
+            ..spec("redis", "redis:7", &[])
+        };
+        let by_name = || spec("sentinel", "redis:7", &[]);
+        let exporter = spec("metrics", "oliver006/redis_exporter:v1", &[9121]);
+        for (containers, expected) in [
+            (vec![by_command], true),
+            (vec![exporter, by_name()], true),
+            (vec![spec("main", "bitnami/redis-sentinel:7", &[])], true),
+            (vec![spec("redis", "redis:7", &[]), by_name()], false),
+            (vec![spec("both", "redis:7", &[6379, 26379])], false),
+            (vec![spec("sentinel", "sorintlab/stolon:1", &[])], false),
+        ] {
+            let found = only_sentinel(&containers).is_some();
+            assert_eq!(found, expected, "{containers:?}");
+        }
     }
 
     #[test]

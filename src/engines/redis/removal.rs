@@ -3,11 +3,11 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::cluster_removal;
 use super::former_pods::{Former, forget};
 use super::objections::min_replicas_violation;
 use super::sentinel::{Address, MonitoredMaster};
 use super::topology::{ProbedPod, ProbedPods, is_cluster, read_pods};
+use super::{cluster_removal, sentinel_set};
 use crate::engine::condition::Condition;
 use crate::engine::removal::check_no_followers;
 use crate::engine::shortage::SAFE_SIZE;
@@ -20,6 +20,9 @@ use crate::plan::Check;
 /// Returns the objections against removing a member, and the steps for it.
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
     let probed_pods = read_pods(answers.pods, answers.outputs);
+    if sentinel_set::is_one(request.workload) {
+        return sentinel_set::removal(&probed_pods, request);
+    }
     if is_cluster(&probed_pods) {
         return cluster_removal::removal(answers, request, &probed_pods);
     }
@@ -118,7 +121,7 @@ fn check_min_replicas(
 
 /// Returns the objections if the remaining sentinels could not run a failover, or if one is
 /// running.
-fn check_sentinel_quorum(
+pub(super) fn check_sentinel_quorum(
     monitored: &MonitoredMaster,
     probed: &ProbedPod<'_>,
     removed_pods: &[&ProbedPod<'_>],

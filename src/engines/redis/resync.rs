@@ -1,14 +1,19 @@
 //! Whether a member can start with an empty or outdated volume without a loss of data.
 
-use super::operations;
 use super::persistence::{new_mode_risk, new_path_risk, survives_restart};
-use super::promotion::{HELPER_POD_TIMEOUT, demote, is_on_pvc};
+use super::promotion::{HELPER_POD_TIMEOUT, demote, is_on_pvc, is_replica, pod_replicates_from};
 use super::removal::{check_no_cascade, replicating_check};
-use super::topology::{ProbedPod, is_cluster, read_pods};
+use super::topology::{ProbedPod, ProbedPods, is_cluster, read_pods};
+use super::{only_sentinel, operations};
 use crate::engine::removal::no_resync;
-use crate::engine::{HelperTask, ProbeAnswers, Rebuild, RebuildRequest};
+use crate::engine::{
+    Addition, AdditionRequest, HelperTask, MemberServer, OldVolume, ProbeAnswers, Rebuild,
+    RebuildRequest,
+};
 use crate::model::{Known, Member, Objection, PodName};
-use crate::plan::{Check, Step, Undo};
+use crate::plan::{AppliedWhen, Check, Step, Undo, When};
+
+const ALWAYS_FOLLOW: &str = "replicas always replicate from the current master";
 
 /// Plans the rebuild of a replica. Many templates start their first ordinal as a master, and the
 /// others as its replicas.
@@ -34,6 +39,54 @@ pub(super) fn rebuild(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) 
     }
 }
 
+/// Plans the addition of a replica. With any old data it can resync, but its configuration may
+/// still have the master of the time of its removal.
+pub(super) fn addition(answers: &ProbeAnswers<'_>, request: &AdditionRequest<'_>) -> Addition {
+    let probed_pods = read_pods(answers.pods, answers.outputs);
+    if only_sentinel(&request.workload.template.containers).is_some() {
+        return Addition::new(OldVolume::CatchesUp);
+    }
+    if !request.reuses_volume || is_cluster(&probed_pods) {
+        return Addition::by_template();
+    }
+    let Some(master) = request.primary(answers) else {
+        return Addition::by_template();
+    };
+    let Some((host, port)) = address(master, &probed_pods) else {
+        return Addition::by_template();
+    };
+
+    let name = request.name.as_str();
+    let mut requires = request.has_started(master);
+    requires.push(is_replica(name));
+    let follow = demote(request.workload, name, master, host, port);
+    let follow = Step {
+        when: When::UnlessApplied,
+        requires,
+        applied_when: AppliedWhen::Observed(pod_replicates_from(name, master)),
+        undo: Undo::not_needed(ALWAYS_FOLLOW),
+        ..follow
+    };
+    Addition {
+        after: vec![follow],
+        ..Addition::new(OldVolume::CatchesUp)
+    }
+}
+
+/// The host and the port at which replicas reach the master.
+fn address<'a>(
+    master: &'a MemberServer,
+    probed_pods: &'a ProbedPods<'_>,
+) -> Option<(&'a str, &'a str)> {
+    let server = probed_pods.answer_of(&master.pod.name).ok()?;
+    // Replicas may use a port other than the one that the master reports, for TLS.
+    let port = probed_pods
+        .servers()
+        .find_map(|server| Some(&server.upstream.as_ref()?.port))
+        .or(server.port.as_ref())?;
+    Some((master.host.as_deref()?, port))
+}
+
 /// Gives the new volume the configuration of a replica. If the configuration is not on a volume,
 /// the member is attached as soon as it responds.
 fn attach(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Option<Rebuild> {
@@ -48,20 +101,13 @@ fn attach(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Option<Re
             .any(|master| master.pod == one.name())
     })?;
     let server = probed_pods.answer_of(&master.pod.name).ok()?;
-    // Replicas may use a port other than the one that the master reports, for TLS.
-    let port = probed_pods
-        .servers()
-        .find_map(|server| Some(&server.upstream.as_ref()?.port))
-        .or(server.port.as_ref())?;
-    let host = master.host.as_deref()?;
+    let (host, port) = address(master, &probed_pods)?;
     let Some(file) = server
         .file
         .as_deref()
         .filter(|file| is_on_pvc(request.workload, &master.container, file))
     else {
-        let undo = Undo::NotNeeded {
-            why: "replicas always replicate from the current master".to_owned(),
-        };
+        let undo = Undo::not_needed(ALWAYS_FOLLOW);
         return Some(Rebuild {
             after: vec![Step {
                 undo,
@@ -119,9 +165,11 @@ pub(super) fn resynced_when(
 /// they resync from it.
 pub(super) fn restart_risk(answers: &ProbeAnswers<'_>, name: &PodName) -> Option<String> {
     let probed_pods = read_pods(answers.pods, answers.outputs);
-    let own = probed_pods
-        .named(name.as_str())
-        .filter(|probed| probed.is_master());
+    let own = probed_pods.named(name.as_str());
+    if own.is_some_and(|own| only_sentinel(&own.pod.containers).is_some()) {
+        return None;
+    }
+    let own = own.filter(|probed| probed.is_master());
     if let Some(master) = own
         && survives_restart(master)
     {

@@ -11,6 +11,9 @@ use crate::model::{Known, Part, PartCopy, Pod, ProbeOutput};
 /// A sentinel sends `INFO` to its master every 10 s.
 const MAX_INFO_AGE_MS: u64 = 12_000;
 
+/// What `sentinels.sh` prints for a sentinel in another pod that it cannot reach.
+const SILENT: &str = "it does not respond";
+
 /// A master that a sentinel monitors. Usually there is only one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct MonitoredMaster {
@@ -83,7 +86,7 @@ pub(super) fn read_outside(
         });
         Ok(all)
     };
-    let views: Vec<_> = parts
+    let mut views: Vec<_> = parts
         .keys()
         .filter_map(|name| {
             name.strip_prefix("masters")
@@ -91,6 +94,11 @@ pub(super) fn read_outside(
         })
         .map(view)
         .collect();
+    // The others can do without one whose node has just failed.
+    let is_silent = |view: &Result<_, String>| view.as_ref().is_err_and(|why| why.contains(SILENT));
+    if !views.iter().all(is_silent) {
+        views.retain(|view| !is_silent(view));
+    }
     (!views.is_empty()).then(|| {
         views
             .into_iter()

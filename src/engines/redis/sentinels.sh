@@ -33,10 +33,17 @@ is_default_sentinel() {
   case "$1 " in *' user=default '*) ;; *' user='*) return 1 ;; esac
   case $1 in *' name=sentinel-'*'-pubsub '*' sub=1 '*) ;; *) return 1 ;; esac
 }
+# Whether the sentinel of the line $2 in the CLIENT LIST $1 has stopped its pings. The connections of a failed node stay for minutes.
+is_silent_sentinel() {
+  name=${2#* name=} && name=${name%%-pubsub *}
+  case $1 in *" name=$name-cmd "*) idle=${1#*" name=$name-cmd "} && idle=${idle#*idle=} ;; *) return 1 ;; esac
+  [ "${idle%% *}" -gt 3 ]
+}
 # Prints HOST:PORT of the sentinels in other pods; $1 is the reply to CLIENT LIST. A connection does not show their port.
 outside_sentinels() {
   printf '%s\n' "$1" | while read -r client_line; do
     is_default_sentinel "$client_line" || continue
+    if is_silent_sentinel "$1" "$client_line"; then continue; fi
     host_of=${client_line#* addr=} && host_of=${host_of%% *} && host_of=${host_of%:*}
     known=$(cat "$port_file" 2>/dev/null) || known=26379
     if list_sentinels "$host_of:$known" || list_sentinels "$host_of:$(announced_port)"; then break; fi

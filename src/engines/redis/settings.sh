@@ -41,9 +41,13 @@ inspect_server() {
     "dir$newline"*) directory=${reply#*"$newline"} && directory=${directory%%"$newline"*} ;;
     *)
       config=
-      # Only the user of the server may follow this link.
-      directory=$({ cd -P "/proc/$process_id/cwd" || cd -P "$(configured dir)" || true; } 2>/dev/null && pwd) ;;
+      directory=$({ cd -P "/proc/$process_id/cwd" || cd -P "$(directory_as_server || configured dir)" || true; } 2>/dev/null && pwd) ;;
   esac
+}
+# Only the user of the server may follow the link to its directory. An image that starts as root has a program to become that user.
+directory_as_server() {
+  owner=$(stat -c %u:%g "/proc/$process_id") || return
+  setpriv --reuid "${owner%:*}" --regid "${owner#*:}" --clear-groups readlink "/proc/$process_id/cwd" || gosu "$owner" readlink "/proc/$process_id/cwd"
 }
 # Prints the setting $1, whose alias is $2. Without CONFIG it fails unless a file sets it.
 setting() {

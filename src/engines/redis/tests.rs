@@ -118,6 +118,7 @@ fn removal(outputs: &[ProbeOutput], removed: &str) -> Removal {
     ENGINE.removal(
         &answers,
         &RemovalRequest {
+            removed_later: Vec::new(),
             throttle: None,
             workload: &workload,
             name,
@@ -561,18 +562,12 @@ fn cluster_problems_are_found() {
 fn a_node_is_removed_only_without_slots_and_when_all_others_have_forgotten_it() {
     let outputs = answers("healthy", &SHARD);
     let planned = removal(&outputs, "shard-0");
-    let reported = objections(&planned);
     assert_eq!(
-        reported[0],
-        "copyKept: shard-0 is the master of 5461 slots with 0 keys"
+        objections(&planned),
+        ["tolerance: 2 masters with slots would remain"]
     );
-    assert_eq!(
-        reported[1..],
-        [
-            "tolerance: 2 masters with slots would remain",
-            "cascade: shard-0 has replicas: shard-4"
-        ]
-    );
+    let spread = planned.before[0].effect.to_string();
+    assert!(spread.contains("5461 slots of shard-0 over 2"), "{spread}");
     let planned = removal(&outputs, "shard-5");
     assert_eq!(
         objections(&planned),

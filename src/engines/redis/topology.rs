@@ -4,12 +4,14 @@ use std::collections::BTreeSet;
 
 use super::sentinel::{self, MonitoredMaster};
 use super::server::{ConnectedReplica, Server};
-use super::{cluster, findings, objections, recognise};
+use super::{cluster, findings, objections, recognise, sentinel_set};
 use crate::engine::answer::identifier;
 use crate::engine::fingerprint::Recognition;
 use crate::engine::operation::Definition;
 use crate::engine::probed;
-use crate::model::{Known, Lag, Member, Pod, ProbeOutput, Role, Sessions, Topology, Workload};
+use crate::model::{
+    Known, Lag, Member, Part, Pod, ProbeOutput, Role, Sessions, Topology, Workload,
+};
 use crate::phrase::{count, few};
 use crate::plan::{ObjectRef, Process};
 
@@ -94,6 +96,9 @@ pub(super) fn is_managed(probed_pods: &ProbedPods<'_>) -> bool {
 /// Builds the topology.
 pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
     let probed_pods = read_pods(pods, outputs);
+    if sentinel_set::is_one(workload) {
+        return sentinel_set::topology(&probed_pods);
+    }
     let topology = if is_cluster(&probed_pods) {
         cluster::topology(workload, &probed_pods)
     } else {
@@ -118,16 +123,6 @@ type Master<'s> = Result<&'s Server, String>;
 /// Builds the topology of a master and its replicas.
 fn master_and_replicas(workload: &Workload, probed_pods: &ProbedPods<'_>) -> Topology {
     let (master, upstream) = (master(probed_pods), upstream(probed_pods));
-    let sentinels = |probed: &ProbedPod<'_>| {
-        probed
-            .details
-            .sentinel
-            .iter()
-            .flatten()
-            .flatten()
-            .map(|monitored| monitored.voters(probed, probed_pods))
-            .collect::<Vec<_>>()
-    };
     Topology {
         members: probed_pods
             .iter()
@@ -135,7 +130,7 @@ fn master_and_replicas(workload: &Workload, probed_pods: &ProbedPods<'_>) -> Top
             .collect(),
         cluster: summary(upstream.as_deref(), probed_pods),
         upstream,
-        parts: probed_pods.iter().flat_map(sentinels).collect(),
+        parts: sentinel_votes(probed_pods),
         objections: probed_pods
             .iter()
             .flat_map(objections::sentinel_blockers)
@@ -144,6 +139,17 @@ fn master_and_replicas(workload: &Workload, probed_pods: &ProbedPods<'_>) -> Top
         findings: findings::replication_findings(workload, probed_pods),
         ..Topology::unknown([], "Redis does not store its members")
     }
+}
+
+/// The voters of a failover, as the sentinel of each pod lists them.
+pub(super) fn sentinel_votes(probed_pods: &ProbedPods<'_>) -> Vec<Part> {
+    let mut votes = Vec::new();
+    for probed in probed_pods {
+        for monitored in probed.details.sentinel.iter().flatten().flatten() {
+            votes.push(monitored.voters(probed, probed_pods));
+        }
+    }
+    votes
 }
 
 fn master<'s>(probed_pods: &'s ProbedPods<'_>) -> Master<'s> {
@@ -215,6 +221,7 @@ pub(super) fn base_member(
         sessions,
         connections: server.connections,
         position: Some(server.offset.to_string()),
+        history_id: Some(identifier(&server.replication_id)),
         keys: server.keys.value().copied(),
         is_empty: server.keys == Known::Value(0),
         // The offset advances only once a replica has connected.
@@ -334,7 +341,7 @@ fn summary(upstream: Option<&str>, probed_pods: &ProbedPods<'_>) -> Option<Strin
 }
 
 /// Describes the sentinels: "3 sentinels for mymaster, quorum 2".
-fn sentinel_summary(probed_pods: &ProbedPods<'_>) -> Option<String> {
+pub(super) fn sentinel_summary(probed_pods: &ProbedPods<'_>) -> Option<String> {
     let sentinels: Vec<_> = probed_pods
         .iter()
         .filter_map(|probed| probed.details.sentinel.as_ref())

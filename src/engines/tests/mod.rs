@@ -178,6 +178,7 @@ fn with_request<T>(
         .map(|pod| (*pod, container()));
     let workload = Workload::default();
     let request = RemovalRequest {
+        removed_later: Vec::new(),
         throttle: None,
         workload: &workload,
         name: removed.into(),

@@ -152,8 +152,18 @@ pub(in crate::execute) async fn advance(
         } => Box::pin(adopter.take(volume, namespace, holder)).await,
         AdoptionStage::Return { volume } => adopter.give_back(volume).await,
         AdoptionStage::Stop => adopter.stop().await,
-        AdoptionStage::Swap { from, to, bytes } => {
-            Box::pin(adopter.swap(from.as_ref(), to.as_ref(), *bytes)).await
+        AdoptionStage::Swap {
+            from,
+            to,
+            bytes,
+            is_empty,
+        } => {
+            let data = if *is_empty {
+                RetainedData::Empty
+            } else {
+                RetainedData::Unique
+            };
+            Box::pin(adopter.swap(from.as_ref(), to.as_ref(), *bytes, data)).await
         }
     }
 }
@@ -285,7 +295,7 @@ impl Adopter<'_> {
         let keeper = keeper_name(self.claim, volume.name());
         if self.keeps(&volume) {
             let Some(record) = self.record(&volume) else {
-                return self.retain(planned).await;
+                return self.retain(planned, RetainedData::Unique).await;
             };
 
             // As a Released PV of a deleted PVC, the member's data would appear in no `status`.
@@ -294,7 +304,7 @@ impl Adopter<'_> {
                 && !self.has_former_claim(&record).await?
             {
                 self.mark_as_adopted(&volume).await?;
-                return self.retain(planned).await;
+                return self.retain(planned, RetainedData::Unique).await;
             }
 
             // Any PVC could bind a PV without a reference, first of all one that names it.
@@ -305,7 +315,7 @@ impl Adopter<'_> {
                     "pv/{} stays reserved for pvc/{keeper}",
                     volume.name()
                 ));
-                return self.retain(planned).await;
+                return self.retain(planned, RetainedData::Unique).await;
             }
             self.require_unused(&volume.json()["spec"]["claimRef"])
                 .await?;
@@ -384,6 +394,7 @@ impl Adopter<'_> {
         from: Option<&ObjectRef>,
         to: Option<&ObjectRef>,
         bytes: Option<u64>,
+        data: RetainedData,
     ) -> Result<StageProgress, ClusterError> {
         let volumes = self.bindings.volumes();
         let previous = match from {
@@ -398,7 +409,7 @@ impl Adopter<'_> {
         }
 
         match from {
-            Some(from) => self.retain(from).await,
+            Some(from) => self.retain(from, data).await,
             None => Ok(StageProgress::Done),
         }
     }
@@ -487,7 +498,11 @@ impl Adopter<'_> {
     }
 
     /// Keeps a PV that the member does not use until `cleanup`.
-    async fn retain(&self, planned: &ObjectRef) -> Result<StageProgress, ClusterError> {
+    async fn retain(
+        &self,
+        planned: &ObjectRef,
+        data: RetainedData,
+    ) -> Result<StageProgress, ClusterError> {
         let bindings = self.bindings;
         let found = bindings
             .volumes()
@@ -501,7 +516,7 @@ impl Adopter<'_> {
             let labels = json!({
                 FENCE_LABEL: null,
                 RETAINED_LABEL: member,
-                RETAINED_DATA_LABEL: RetainedData::Unique.word(),
+                RETAINED_DATA_LABEL: data.word(),
             });
             let patch =
                 json!({"metadata": {"labels": labels, "annotations": {POLICY_ANNOTATION: policy}}});

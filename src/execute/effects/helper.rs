@@ -11,6 +11,7 @@ use super::pod_template::{
 };
 use super::{StageProgress, elements, labels, ownership, pick, remove, statefulset};
 use crate::cluster::{Cluster, ClusterError, Stored};
+use crate::engines;
 use crate::model::{HELPER_LABEL, Labels, PodName, keeper_name};
 use crate::phrase::{Quote, kubectl, text};
 use crate::plan::{
@@ -43,6 +44,10 @@ pub(super) const OPERATION_ANNOTATION: &str = "kubectl-stateful.io/operation";
 
 /// The name of a [`WholeVolume`] in its pod, and of the directory in which `volume.sh` expects it.
 const WHOLE_VOLUME: &str = "kubectl-stateful";
+
+/// The restarts after which a helper pod with the name of its member has failed. The kubelet delays
+/// them by 30 s in all.
+const MAX_RESTARTS: i32 = 3;
 
 /// The state of a helper pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -198,7 +203,8 @@ pub(in crate::execute) fn failure(output: &str) -> String {
 }
 
 fn last_message(pod: &Stored<Pod>) -> Option<&str> {
-    pod.main_container_end()?.message.as_deref()
+    let end = pod.main_container_end().or(pod.main_container_last_end());
+    end?.message.as_deref()
 }
 
 /// Deletes a helper pod of any run. Done when it is gone.
@@ -334,6 +340,11 @@ pub(super) async fn find(
 
 /// The state of a helper pod; `None` if it failed.
 fn state(pod: &Stored<Pod>) -> Option<HelperState> {
+    if pod.restarts_on_failure() && pod.phase() == "Running" && !pod.runs_main_container() {
+        let starting = "the helper pod waits for its DNS name".to_owned();
+        return (pod.main_container_restarts() < MAX_RESTARTS)
+            .then_some(HelperState::Starting(starting));
+    }
     if let Some(end) = pod.main_container_end() {
         return (end.exit_code == 0).then_some(HelperState::Succeeded);
     }
@@ -493,7 +504,26 @@ fn manifest(
 
     let mut pod = origin.pod(&helper.name, spec, labels, Mesh::LikeMember);
     pod["metadata"]["annotations"][OPERATION_ANNOTATION] = json!(helper.operation.to_string());
+    if engines::needs_member_name(&helper.operation) {
+        take_member_name(&mut pod, origin.set, &helper.member);
+    }
     Ok(pod)
+}
+
+/// Makes the DNS name of a member lead to its helper pod, which needs the labels that the governing
+/// Service selects. That Service publishes pods that are not ready, or its members could not have
+/// found each other. The helper pod never becomes ready, so other Services send it no client.
+fn take_member_name(pod: &mut Value, set: &Value, member: &PodName) {
+    let labels = set["spec"]["template"]["metadata"]["labels"].as_object();
+    for (key, value) in labels.into_iter().flatten() {
+        pod["metadata"]["labels"][key] = value.clone();
+    }
+    let spec = &mut pod["spec"];
+    spec["hostname"] = json!(member);
+    spec["subdomain"] = set["spec"]["serviceName"].clone();
+    spec["readinessGates"] = json!([{"conditionType": "kubectl-stateful.io/never"}]);
+    // The name is published only after the container has started.
+    spec["restartPolicy"] = json!("OnFailure");
 }
 
 /// Adapts the spec of a helper pod to a volume that may have the files of another user.

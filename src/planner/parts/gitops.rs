@@ -8,7 +8,6 @@ use crate::planner::Situation;
 /// Notes on controllers that may revert a change of the replicas: Argo CD, Flux, Helm and
 /// autoscalers.
 pub(crate) fn revert_notes(situation: &Situation<'_>, to: u32) -> Vec<Text> {
-    let from = situation.workload.replicas;
     let owner = situation
         .database
         .head
@@ -22,9 +21,9 @@ pub(crate) fn revert_notes(situation: &Situation<'_>, to: u32) -> Vec<Text> {
         } else {
             " with the next upgrade"
         };
-        let direction = if from > to { "up" } else { "down" };
+        // An earlier run may have left the StatefulSet with another number than its source has.
         text!(
-            "{} scales it {direction} to {from} again{when}, unless {source} is changed to {to}",
+            "{} reverts this{when}, unless {source} has the value {to}",
             owner.title
         )
     });

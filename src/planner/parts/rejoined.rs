@@ -56,6 +56,12 @@ fn is_unseen(member: &Member) -> bool {
     member.rejects_login || member.obstacle.is_some()
 }
 
+/// Whether the role of a member stays unknown until a person lets the probe in.
+pub fn is_locked_out(situation: &Situation<'_>) -> bool {
+    let mut members = situation.topology.members.iter();
+    members.any(|member| member.role.value().is_none() && is_unseen(member))
+}
+
 /// Judges [`MemberIs::InSync`].
 pub(crate) fn is_in_sync(situation: &Situation<'_>, pod: &PodName) -> Verdict {
     let topology = &situation.topology;

@@ -206,13 +206,10 @@ fn unavoidable(situation: &Situation<'_>, member: &PodName) -> Vec<Rule> {
     let mut rules = Vec::new();
     if situation.is_alone() {
         rules.extend([Rule::Primary, Rule::LastCopy, Rule::Quorum, Rule::InSync]);
-        // It is down for the same time in any role. Only a server that has its data in memory must
-        // tell whether it saves them.
-        if situation.engine.copies.follow_empty != FollowEmpty::Primary {
-            rules.extend([Rule::RoleUnconfirmed, Rule::RoleUnknown]);
-            if !situation.topology.has_role(member) {
-                rules.push(Rule::NoPrimary);
-            }
+        // It is down for the same time in any role.
+        rules.extend([Rule::RoleUnconfirmed, Rule::RoleUnknown]);
+        if !situation.topology.has_role(member) {
+            rules.push(Rule::NoPrimary);
         }
     } else if situation.topology.has_independent_servers() {
         rules.extend([Rule::NotReplicated, Rule::LastCopy]);
@@ -378,6 +375,15 @@ fn check_persistence(situation: &Situation<'_>, member: &PodName) -> Option<Obje
         // The settings of a running server do not show which file its next start reads.
         None if matches!(role, Some(Role::Primary | Role::Peer)) => {
             check_restart(situation, member)?
+        }
+        // Only a server that has its data in memory must tell whether it saves them.
+        None if role.is_none()
+            && situation.is_alone()
+            && situation.engine.copies.follow_empty == FollowEmpty::Primary
+            && situation.row_of(member)?.state == PodState::Ready =>
+        {
+            let reason = format!("it is unknown whether {member} saves its data");
+            return Some(Rule::EmptyPrimary.permanent(reason));
         }
         None => return None,
     };

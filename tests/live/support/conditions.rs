@@ -77,7 +77,7 @@ const EXEMPTIONS: &[Exemption] = &[
         because: "it keeps journals in another namespace",
     },
     Exemption {
-        tests: "db-loop maria-loop redis-loop db-drain",
+        tests: "db-loop maria-loop redis-loop db-drain life-*",
         from: &[Condition::Roles],
         because: "it drains the databases of all namespaces",
     },
@@ -150,9 +150,14 @@ const EXEMPTIONS: &[Exemption] = &[
         because: "it tightens Pod Security after the members have started",
     },
     Exemption {
-        tests: "after grace interference placement-* plain shard shard-over",
+        tests: "after grace interference placement-* plain shard shard-*",
         from: &[Condition::Quota],
         because: "its members alone have six PVCs",
+    },
+    Exemption {
+        tests: "life-*",
+        from: &[Condition::Quota],
+        because: "it retains the volumes of many runs, and may have sentinels",
     },
     Exemption {
         tests: "db-fail db-random migrate-sweep redis-random",

@@ -241,7 +241,7 @@ impl Namespace {
             let mut report = self.try_report(set, &[])?;
             let found = report["findings"].as_array_mut().expect("findings");
             found.retain(|finding| !UNRELATED.iter().any(|code| finding["code"] == *code));
-            let is_ready = report["head"]["ready"] == self.replicas(set);
+            let is_ready = report["head"]["ready"] == report["head"]["replicas"];
             if is_ready && problems(&report).next().is_none() {
                 return Ok(None);
             }

@@ -277,6 +277,21 @@ impl Namespace {
         self.apply_objects(&self.compliant_objects(manifest));
     }
 
+    /// Creates the Secret `tls` for four pods behind a headless Service with the name of their
+    /// StatefulSet: `ca.crt`, `tls.crt`, `tls.key`, and the last two in `both.pem`.
+    pub(crate) fn create_certificates(&self, set: &str) {
+        let names: Vec<String> = (0..4).map(|n| format!("DNS:{set}-{n}.{set}")).collect();
+        let script = "cd \"$0\"; new='openssl req -x509 -newkey rsa:2048 -nodes'
+            $new -subj /CN=authority -keyout ca.key -out ca.crt
+            $new -subj /O=shop/CN=member -CA ca.crt -CAkey ca.key -keyout tls.key -out tls.crt \
+                -addext basicConstraints=CA:FALSE -addext \"subjectAltName=$1\"
+            cat tls.key tls.crt >both.pem
+            kubectl create secret generic tls --from-file . -n \"$2\"";
+        let directory = tempfile::tempdir().expect("a directory");
+        let path = directory.path().to_str().expect("a path");
+        run("sh", &["-ec", script, path, &names.join(","), &self.name]).ok();
+    }
+
     /// The directory in which [`Self::type_line`] runs its commands.
     pub(crate) fn directory(&self) -> String {
         let directory = format!("{}/{}", env!("CARGO_TARGET_TMPDIR"), self.name);
@@ -520,11 +535,13 @@ fn database_report(list: &Value) -> Value {
                 .cloned()
                 .collect();
         }
-        let ready: Option<u64> = [&report, other]
-            .iter()
-            .map(|one| one["head"]["ready"].as_u64())
-            .sum();
-        report["head"]["ready"] = ready.into();
+        for field in ["ready", "replicas"] {
+            let sum: Option<u64> = [&report, other]
+                .iter()
+                .map(|one| one["head"][field].as_u64())
+                .sum();
+            report["head"][field] = sum.into();
+        }
     }
     report
 }

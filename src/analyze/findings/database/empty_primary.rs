@@ -195,6 +195,15 @@ fn find_last_copy(
             .map_or(created, |since| since.min(created)),
         _ => volume.phase_since?,
     };
+    // Unless it follows an empty primary, a replica whose volumes are that old has the data too.
+    let is_witness = |one: &OrdinalContext<'_>| {
+        let role = topology.member(&one.name).and_then(|one| one.role.value());
+        role == Some(&Role::Replica) && one.name != member && has_volumes_from_before(one, since)
+    };
+    if follow_empty(engine) == FollowEmpty::Never && database.ordinals().any(is_witness) {
+        return None;
+    }
+
     // The first ordinal of Redis may have started as an empty master before a switchover.
     let may_have_led = |one: &&OrdinalContext<'_>| {
         topology.primaries().any(|primary| primary.pod == one.name)
@@ -217,6 +226,20 @@ fn find_last_copy(
             .why("if the primary has started empty, its replicas may be in sync and empty")
             .option(action, None),
     )
+}
+
+/// Whether all volumes of a member were in use at that time.
+fn has_volumes_from_before(member: &OrdinalContext<'_>, time: Timestamp) -> bool {
+    let is_older = |created: Option<Timestamp>| created.is_some_and(|created| created < time);
+    !member.claims.is_empty()
+        && member.claims.iter().all(|pvc| match pvc.volume {
+            // A PV that no provisioner has made may have been waiting, empty.
+            Some(volume) if volume.is_static => {
+                is_older(pvc.claim.and_then(|one| one.meta.created))
+            }
+            Some(volume) => is_older(volume.meta.created),
+            None => false,
+        })
 }
 
 /// When a pod became ready, or went down.

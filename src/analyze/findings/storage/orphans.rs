@@ -6,7 +6,7 @@ use crate::analyze::facts::OrphanedClaim;
 use crate::analyze::facts::context::{DatabaseContext, OrdinalContext, SetContext};
 use crate::analyze::{POD_NAME_LABEL, is_for_writes, names};
 use crate::model::{
-    Autoscaler, Change, ClaimName, Code, Finding, Member, Role, Severity, Topology,
+    Autoscaler, Change, ClaimName, Code, Finding, Known, Member, Role, Severity, Topology,
 };
 use crate::phrase;
 
@@ -61,7 +61,14 @@ pub(crate) fn find(
             .iter()
             .all(|one| i64::from(one.ordinal) < i64::from(scaler.max_replicas))
     };
+    let lost = orphaned.iter().find(|one| one.claim.phase == "Lost");
+    // Kubernetes keeps the PVC of a removed replica by default, and so does `scale-down`.
     let is_expected = idle
+        || primary.is_none()
+            && lost.is_none()
+            && topology.primaries().count() == 1
+            && (topology.members.iter()).all(|one| one.receiving != Some(Known::Value(false)))
+            && !orphaned.iter().any(|one| may_be_original(context, one))
         || primary.is_none()
             && context
                 .index
@@ -73,7 +80,6 @@ pub(crate) fn find(
     } else {
         "their old data"
     };
-    let lost = orphaned.iter().find(|one| one.claim.phase == "Lost");
     let why = if let Some(lost) = lost.filter(|_| primary.is_none()) {
         format!(
             "pvc/{} is Lost: its PV was deleted, or belongs to another PVC, as after `adopt`",
@@ -181,6 +187,14 @@ fn describe_orphan(orphaned: &OrphanedClaim) -> String {
     }
 }
 
+/// Whether an orphaned PVC is older than those of the members, which may have started empty.
+fn may_be_original(context: &SetContext<'_>, orphaned: &OrphanedClaim) -> bool {
+    let name = orphaned.claim.name.as_str();
+    let members = context.ordinals.iter().flat_map(|ordinal| &ordinal.claims);
+    let claim = context.index.claim(context.namespace(), name);
+    claim.is_some_and(|claim| claim.predates(members.filter_map(|pvc| pvc.claim)))
+}
+
 /// Whether to suggest deleting an orphaned PVC: only where all members have the same data and a
 /// replica is known to receive it. A shard of a partitioned database may exist nowhere else.
 fn is_removable(context: &SetContext<'_>, topology: &Topology, orphaned: &OrphanedClaim) -> bool {
@@ -199,14 +213,8 @@ fn is_removable(context: &SetContext<'_>, topology: &Topology, orphaned: &Orphan
                 .as_ref()
                 .is_some_and(|receiving| receiving.value() == Some(&true))
     });
-    let in_use = context
-        .ordinals
-        .iter()
-        .flat_map(|ordinal| &ordinal.claims)
-        .filter_map(|pvc| pvc.claim);
-    let may_be_original = claim.is_some_and(|claim| claim.predates(in_use));
     let undo_may_need_it = context.has_run();
-    !may_be_original
+    !may_be_original(context, orphaned)
         && !undo_may_need_it
         && made_by_set
         && one_primary

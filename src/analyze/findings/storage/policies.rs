@@ -52,6 +52,7 @@ pub(crate) fn find_data_without_claim(
         node_directory,
         is_certain,
         beside_claim,
+        is_part,
     }) = ephemeral_data(context, recognised, topology)
     else {
         return;
@@ -110,6 +111,14 @@ pub(crate) fn find_data_without_claim(
     // Only a primary that responds can be dumped and restored.
     let is_only_primary = database.replicas() == 1 && topology.primaries().next().is_some();
     let finding = finding.evidence(evidence);
+    if is_part {
+        findings.push(finding.option(
+            "dump the data now, and restart no pod before; then move the tables out of such a \
+             tablespace (ALTER TABLE ALL IN TABLESPACE), or restore the dump with the WAL on a PVC",
+            None,
+        ));
+        return;
+    }
     findings.push(match reload::into_own_claim(context, container) {
         Some(command) if is_only_primary => finding.option(
             "stop the clients, then dump the data and restore it on the PVC; later writes and \

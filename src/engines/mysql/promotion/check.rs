@@ -165,6 +165,10 @@ fn replicates_from(
     match server.channels.iter().find(|channel| from(*channel)) {
         None => Verdict::not_yet(format!("{pod} does not replicate from {primary} yet")),
         Some(channel) if channel.is_receiving() && channel.is_applying() => Verdict::Passes,
+        Some(channel) if channel.lacks_binary_log() => Verdict::broken(format!(
+            "{pod} cannot catch up with {primary} ({})",
+            channel.state()
+        )),
         Some(channel) => Verdict::not_yet(format!(
             "replication from {primary} to {pod} is not running yet ({})",
             channel.state()

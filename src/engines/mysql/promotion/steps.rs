@@ -315,7 +315,11 @@ pub(super) fn disconnect_clients(member: &MemberServer) -> Step {
 }
 
 /// Changes the source of a replica, which keeps its replication credentials.
-pub(super) fn replicate_from(member: &MemberServer, to: &MemberServer, server: &Server) -> Step {
+pub(in crate::engines::mysql) fn replicate_from(
+    member: &MemberServer,
+    to: &MemberServer,
+    server: &Server,
+) -> Step {
     let description = format!("make {} replicate from {}", name(member), name(to));
     let host = to.host.as_deref().unwrap_or_default();
     let port = server.variable("port").unwrap_or("3306");

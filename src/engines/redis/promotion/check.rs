@@ -16,6 +16,7 @@ use crate::plan::Check;
 #[serde(tag = "code", rename_all = "kebab-case")]
 pub(in crate::engines::redis) enum PromotionCheck {
     IsMaster,
+    IsReplica,
     Promoted {
         from: String,
     },
@@ -76,6 +77,11 @@ pub(super) fn is_master(member: &MemberServer) -> Check {
     PromotionCheck::IsMaster.of(pod, format!("{pod} is the master"))
 }
 
+/// Builds the check that a member has started as a replica, so that it has no writes of its own.
+pub(in crate::engines::redis) fn is_replica(pod: &str) -> Check {
+    PromotionCheck::IsReplica.of(pod, format!("{pod} has started as a replica"))
+}
+
 /// Builds the check that a member is a master, and that only the old master `from` may be one too.
 pub(super) fn is_promoted(member: &MemberServer, from: &str) -> Check {
     let pod = &member.pod.name;
@@ -112,7 +118,7 @@ pub(super) fn replicates_from(member: &MemberServer, master: &MemberServer) -> C
 }
 
 /// Builds the same check by name: the pod may not exist yet.
-pub(super) fn pod_replicates_from(pod: &str, master: &MemberServer) -> Check {
+pub(in crate::engines::redis) fn pod_replicates_from(pod: &str, master: &MemberServer) -> Check {
     let master = &master.pod.name;
     PromotionCheck::ReplicatesFrom {
         master: master.clone(),
@@ -233,6 +239,10 @@ impl Condition for PromotionCheck {
         let all = &read_pods(answers.pods, answers.outputs);
         all.judge(pod, |probed, server| match self {
             Self::IsMaster => judge_master(probed, all),
+            Self::IsReplica if probed.is_master() => {
+                Verdict::broken(format!("{pod} has started as a master"))
+            }
+            Self::IsReplica => Verdict::Passes,
             Self::Promoted { from } => judge_promoted(probed, from, all),
             Self::Fenced => judge_fenced(probed),
             Self::Priority { priority } => judge_priority(probed, priority),

@@ -37,7 +37,7 @@ use crate::engine::{
     SwitchoverDetails,
 };
 use crate::model::{Applies, ContainerName, Known, Objection, PodName, Rule, Workload};
-pub(super) use check::PromotionCheck;
+pub(super) use check::{PromotionCheck, is_replica, pod_replicates_from};
 pub(super) use eligibility::is_on_pvc;
 pub(super) use failover::{HELPER_POD_TIMEOUT, demote};
 pub(super) use repair::repair;

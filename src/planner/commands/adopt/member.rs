@@ -1,9 +1,7 @@
 //! Finds the pod of the member, and the PVC that is replaced.
 
-use std::path::Path;
-
 use super::Adopt;
-use crate::model::{Claim, Objection, Pod, PodName, Rule, mount_containing};
+use crate::model::{Claim, Member, Objection, Pod, PodName, Rule, mount_containing};
 use crate::phrase::{Text, alternatives, kubectl, text};
 use crate::planner::Situation;
 
@@ -43,15 +41,12 @@ pub(super) fn data_directory<'s>(
 ) -> Option<&'s str> {
     // Only the server has read its configuration files.
     if situation.pod(member)?.revision() == Some(situation.workload.status.update_revision.as_str())
-        && let Some(server) = situation.topology.member(member)
+        && let Some(reported) = situation
+            .topology
+            .member(member)
+            .and_then(Member::directory)
     {
-        let reported = match &server.snapshot_file {
-            Some(file) => Path::new(file).parent().and_then(Path::to_str),
-            None => server.data_directory.as_deref(),
-        };
-        if reported.is_some() {
-            return reported;
-        }
+        return Some(reported);
     }
     situation.server_template(member)?.data_directory.as_deref()
 }

@@ -157,6 +157,7 @@ fn return_to(
             from: Some(new.volume.clone()),
             to: Some(volume.clone()),
             bytes: None,
+            is_empty: false,
         };
         steps.push(step(claim, swap, BIND_TIMEOUT));
     }

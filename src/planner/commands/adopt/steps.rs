@@ -6,7 +6,9 @@ use jiff::Timestamp;
 
 use super::files::Files;
 use super::{Planning, Source, replicas};
-use crate::engine::data_directory::{ARRANGE, DataFormat, INSPECT, SET_ASIDE, VolumeContent};
+use crate::engine::data_directory::{
+    ARRANGE, DataFormat, INSPECT, REQUIRE_EMPTY, SET_ASIDE, VolumeContent,
+};
 use crate::model::{ClaimName, Rule, Volume, VolumeSource, helper_pod_name, keeper_name};
 use crate::phrase::{Quote, Text, bytes, duration, few, kubectl, text};
 use crate::plan::{
@@ -173,10 +175,10 @@ impl Planning<'_> {
                 replicas: fenced.into_iter().cloned().collect(),
             });
         }
-        Ok(downtime.plan(Draft::new(plan), self.work(&files)))
+        Ok(downtime.plan(Draft::new(plan), self.work(&files, current.as_ref())))
     }
 
-    fn work(&self, files: &Files<'_>) -> Work {
+    fn work(&self, files: &Files<'_>, current: Option<&VolumeContent>) -> Work {
         let member = &self.request.member;
         let stop = self.effect(AdoptionStage::Stop);
         let mut while_serving = Vec::new();
@@ -190,7 +192,11 @@ impl Planning<'_> {
             }
             while_serving.push(take);
             while_serving.extend(arrange);
-            down.push(self.swap(volume));
+            let is_empty = current.is_some_and(|content| content.is_empty);
+            if is_empty {
+                down.extend(self.require_empty());
+            }
+            down.push(self.swap(volume, is_empty));
         } else {
             down.extend(self.arrange(&self.claim.name(), files));
         }
@@ -289,18 +295,37 @@ impl Planning<'_> {
         })
     }
 
-    fn swap(&self, volume: &Volume) -> Step {
+    /// `cleanup` deletes an empty volume without an override, and clients may have written since
+    /// the inspection.
+    fn require_empty(&self) -> [Step; 2] {
+        let volume = WholeVolume {
+            claim: self.claim.name(),
+            is_read_only: false,
+            as_root: self.request.may_chown,
+        };
+        let description = "check that the replaced database is still empty";
+        let check = self.helper(volume, description, REQUIRE_EMPTY.with(&[]));
+        let delete = self.delete_helper();
+        [
+            Step::idempotent(check, undo_by(delete.effect.clone()), START_TIMEOUT),
+            delete,
+        ]
+    }
+
+    fn swap(&self, volume: &Volume, is_empty: bool) -> Step {
         let old = self.current.map(|current| ObjectRef::of(&current.meta));
         let new = Some(ObjectRef::of(&volume.meta));
         let undo = self.effect(AdoptionStage::Swap {
             from: new.clone(),
             to: old.clone(),
             bytes: self.claim.requested_bytes,
+            is_empty: false,
         });
         let swap = self.effect(AdoptionStage::Swap {
             from: old,
             to: new,
             bytes: None,
+            is_empty,
         });
         Step::idempotent(swap, undo_by(undo), BIND_TIMEOUT)
     }
@@ -409,6 +434,9 @@ impl Planning<'_> {
 
     fn summary(&self, files: &Files<'_>, current: Option<&VolumeContent>) -> Summary {
         let replaced = match current {
+            Some(content) if content.is_empty && !matches!(self.source, Source::Own) => {
+                "a database without tables".to_owned()
+            }
             Some(content) => match content.at(&files.place).or(content.directories.first()) {
                 Some(data) if data != files.data || !matches!(self.source, Source::Own) => {
                     self.describe(data)

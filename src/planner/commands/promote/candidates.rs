@@ -3,9 +3,10 @@
 use super::{Method, Promote, checks, full_volume, refusal, transfer};
 use crate::analyze::facts::{PodState, Row};
 use crate::model::{
-    Code, Known, Objection, ObjectionKind, Pod, PodName, Role, Rule, Severity, SyncState,
+    Code, DATABASE_ANNOTATION, Known, Objection, ObjectionKind, Pod, PodName, Role, Rule, Severity,
+    SyncState,
 };
-use crate::phrase::{bytes, kubectl, text};
+use crate::phrase::bytes;
 use crate::planner::{Refusal, Situation};
 
 /// A replica, and whether it can be promoted.
@@ -161,16 +162,12 @@ pub fn no_replica(situation: &Situation<'_>) -> Objection {
     {
         return Rule::NoReplica.permanent("the database has no replica");
     }
-    let name = &situation.workload.meta.name;
-    let annotate = kubectl(
-        "annotate statefulset {} OTHER -n {} --overwrite kubectl-stateful.io/database={}",
-        &[name, situation.namespace(), name],
-    );
+    // The StatefulSets of the namespace were searched, except for those that were set apart.
     Rule::NoReplica
         .permanent("no replica of the primary is known to be a pod of this database")
-        .fix(text!(
-            "if one runs in another StatefulSet, join the two: {}",
-            annotate
+        .fix(format!(
+            "if one runs in another StatefulSet of the namespace, the two need the same value of \
+             the annotation {DATABASE_ANNOTATION}"
         ))
 }
 

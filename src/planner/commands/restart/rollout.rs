@@ -517,7 +517,8 @@ fn check_downgrade(situation: &Situation<'_>, restart: &Restart) -> Option<Objec
     if upgraded.is_empty() && revert.passed.is_empty() {
         return None;
     }
-    Some(Rule::Downgrade.permanent(reason))
+    let rule = "the previous image must be able to read the data that the new one has written";
+    Some(Rule::DataFiles.permanent(reason).requirement(rule))
 }
 
 /// The ways out if a member does not work with the new revision, and other members still have

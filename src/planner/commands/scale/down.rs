@@ -84,6 +84,7 @@ pub fn scale_down(
             situation,
             &row.pod,
             if stops_all { 0 } else { to },
+            request.to,
             request.throttle,
         );
         is_stale |= removal.stale_volume_reason.is_some();
@@ -113,10 +114,10 @@ pub fn scale_down(
             "stateful scale-up {} --by 1 -n {}",
             &[&set.meta.name, &set.meta.namespace],
         );
-        let flags = match (request.delete_pvcs, is_stale) {
-            (true, _) => "",
-            (false, true) => "; the kept PVC needs --delete-pvcs",
-            (false, false) => "; the kept PVC needs --allow split-brain or --delete-pvcs",
+        let flags = if is_stale && !request.delete_pvcs {
+            "; the kept PVC needs --delete-pvcs"
+        } else {
+            ""
         };
         notes.push(text!(
             "add a member again with {}, not with kubectl scale{flags}",
@@ -187,7 +188,13 @@ fn objections(situation: &Situation<'_>, request: &ScaleDown) -> Vec<Objection> 
     }
 
     for row in situation.removed(request.to) {
-        let removal = removal(situation, &row.pod, request.to, request.throttle);
+        let removal = removal(
+            situation,
+            &row.pod,
+            request.to,
+            request.to,
+            request.throttle,
+        );
         for objection in removal.objections {
             if !found.contains(&objection) {
                 found.push(objection);
@@ -197,11 +204,13 @@ fn objections(situation: &Situation<'_>, request: &ScaleDown) -> Vec<Objection> 
     found
 }
 
-/// Asks the engine how to remove a member so that the first `replicas` ordinals remain.
+/// Asks the engine how to remove a member so that the first `replicas` ordinals remain, and
+/// at the end of the plan `last_replicas`.
 pub(in crate::planner) fn removal(
     situation: &Situation<'_>,
     pod: &PodName,
     replicas: u32,
+    last_replicas: u32,
     throttle: Option<u64>,
 ) -> Removal {
     let remaining_pods = situation
@@ -211,7 +220,12 @@ pub(in crate::planner) fn removal(
         .map(|pod| (pod, situation.container(pod)))
         .collect();
     let container = situation.pod(pod).and_then(|pod| situation.container(pod));
+    let set = situation.workload;
+    let removed_later = (last_replicas..replicas)
+        .map(|index| set.pod_name(set.first_ordinal.saturating_add(index)))
+        .collect();
     let request = RemovalRequest {
+        removed_later,
         workload: situation.workload,
         name: pod.clone(),
         container,

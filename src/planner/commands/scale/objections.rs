@@ -354,8 +354,8 @@ impl Members<'_, '_> {
     }
 }
 
-/// Refuses for each volume with too little space. Each must have space for all the data, because
-/// the engine decides how to distribute it. If the engine does not report its size, the used space
+/// Refuses for each volume with too little space. Each must have space for all the data if the
+/// engine decides how to distribute it. If the engine does not report its size, the used space
 /// of the member's volumes counts.
 pub(in crate::planner) fn check_free_space(
     situation: &Situation<'_>,
@@ -387,7 +387,7 @@ pub(in crate::planner) fn check_free_space(
             ];
         }
     };
-    let judge = |claim: &RowClaim| {
+    let judge = |claim: &RowClaim, to_move: u64| {
         let free = match (
             &claim.used_bytes,
             claim.file_system_bytes.or(claim.size_bytes),
@@ -421,8 +421,15 @@ pub(in crate::planner) fn check_free_space(
     situation
         .remaining(replicas)
         .filter(gets_data)
-        .flat_map(|row| &row.claims)
-        .filter_map(judge)
+        .filter_map(|row| match &removal.shares {
+            Some(shares) => Some((row, *shares.get(&row.pod)?)),
+            None => Some((row, to_move)),
+        })
+        .flat_map(|(row, share)| {
+            row.claims
+                .iter()
+                .filter_map(move |claim| judge(claim, share))
+        })
         .collect()
 }
 

@@ -13,8 +13,8 @@ use crate::model::{
 };
 use crate::phrase::{Text, list, text};
 use crate::plan::{
-    AppliedWhen, Check, Effect, Goal, HelperVolumes, MemberIs, ObjectRef, Phase, Plan, RunId,
-    SafeTo, SetHas, Step, Timeout, Undo, When,
+    AppliedWhen, Check, Effect, Goal, HelperVolumes, MemberIs, ObjectRef, OnFailure, Phase, Plan,
+    RunId, SafeTo, SetHas, Step, Timeout, Undo, When,
 };
 use crate::planner::parts::members::member_server;
 use crate::planner::parts::rejoined::has_rejoined;
@@ -110,7 +110,9 @@ pub fn scale_up(
             fill(situation, &member, rebuild, &mut addition, &mut plan);
         }
         let mut found = addition.objections.clone();
-        if let Some(mut objection) = check_template_role(situation, is_filled) {
+        let is_prepared =
+            is_filled || (member.reuses_volume && addition.old_volume == OldVolume::CatchesUp);
+        if let Some(mut objection) = check_template_role(situation, is_prepared) {
             if is_fillable && check_template_role(situation, true).is_none() {
                 objection =
                     objection.fix("pass --delete-pvcs: new volumes get the role of a replica");
@@ -270,7 +272,12 @@ fn add_phases(
         );
     }
 
-    steps.extend(addition.before.into_iter().map(|step| Step {
+    let inspection = addition
+        .inspection
+        .iter()
+        .flat_map(|task| helper::steps(pod, &member.container, HelperVolumes::First, None, task));
+    let preparation = addition.before.into_iter().chain(inspection);
+    steps.extend(preparation.map(|step| Step {
         requires: requires.clone(),
         ..step
     }));
@@ -293,8 +300,16 @@ fn add_phases(
         ensures,
         ..scale
     });
-    plan.phases
-        .push(Phase::of(steps).relying_on([Check::Set(SetHas::Replicas(from))]));
+    // Old data that cannot catch up must not leave a run in the way of its replacement.
+    let (before_start, after_start) = if member.reuses_volume {
+        (OnFailure::RollBack, OnFailure::Conclude)
+    } else {
+        (OnFailure::Stop, OnFailure::Stop)
+    };
+    plan.phases.push(Phase {
+        on_failure: before_start,
+        ..Phase::of(steps).relying_on([Check::Set(SetHas::Replicas(from))])
+    });
 
     let after = addition.after.into_iter().map(|step| Step {
         timeout: JOIN_TIMEOUT,
@@ -316,8 +331,10 @@ fn add_phases(
         },
         timeout: JOIN_TIMEOUT,
     };
-    plan.phases
-        .push(Phase::of(after.chain([wait])).relying_on([Check::Set(SetHas::Replicas(to))]));
+    plan.phases.push(Phase {
+        on_failure: after_start,
+        ..Phase::of(after.chain([wait])).relying_on([Check::Set(SetHas::Replicas(to))])
+    });
 }
 
 /// The reasons against any new member: the current ones must be a healthy cluster, as after a
@@ -382,8 +399,9 @@ fn check_cluster(situation: &Situation<'_>) -> Vec<Objection> {
 }
 
 /// Refuses a template that may start a primary or a cluster. Where a database has several
-/// StatefulSets, one of them usually does.
-fn check_template_role(situation: &Situation<'_>, is_filled: bool) -> Option<Objection> {
+/// StatefulSets, one of them usually does. `is_prepared` is whether the volumes are those of a
+/// replica.
+fn check_template_role(situation: &Situation<'_>, is_prepared: bool) -> Option<Objection> {
     let set = situation.workload;
     let has_label = |is_role: fn(&str, &str) -> bool| {
         set.template
@@ -400,11 +418,13 @@ fn check_template_role(situation: &Situation<'_>, is_filled: bool) -> Option<Obj
         let row = situation.row_of(&set.pod_name(ordinal));
         row.is_some_and(|row| row.role == Known::Value(Role::Replica))
     });
+    let has_only_voters =
+        (situation.topology.members.iter()).all(|member| member.stores_data == Known::Value(false));
     let makes_primary = has_label(is_primary_label)
         || (is_one_of_several && !is_for_replicas && !has_only_replicas);
     let risk = if makes_primary && situation.topology.has_manual_roles() {
         "may start a second primary"
-    } else if is_for_replicas || is_filled {
+    } else if is_for_replicas || is_prepared || has_only_voters {
         return None;
     } else {
         situation.engine.addition.risk?
@@ -496,7 +516,7 @@ fn check_orphaned(
         }
         OldVolume::CatchesUp => return None,
     };
-    Some(refuse(ObjectionKind::Unknown, why).under(Rule::OldData))
+    Some(refuse(ObjectionKind::Unknown, why).under(Rule::SelfJoin))
 }
 
 /// Refuses to delete orphaned PVCs that may have the only copy of some data: `kubectl scale` may

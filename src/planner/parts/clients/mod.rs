@@ -412,9 +412,19 @@ pub(crate) fn new_service_hint(situation: &Situation<'_>, primary: &Pod) -> Text
             .as_ref()
             .map(|promoter| promoter.default_port))
         .unwrap_or_default();
+    // A Service that leads to the primary shows which port its clients use, and where it listens.
+    let services = situation.snapshot.services.iter();
+    let mut ports = services
+        .filter(|service| service.selects(primary))
+        .flat_map(|service| &service.ports)
+        .filter_map(|one| Some((one.port, one.target_in(&primary.containers)?)));
+    let mapping = match ports.find(|(outer, target)| *outer == port || *target == port) {
+        Some((outer, target)) if outer != target => format!("{outer}:{target}"),
+        Some(_) | None => port.to_string(),
+    };
     let create = kubectl(
         "create service clusterip {} --tcp={} -n {}",
-        &[&name, &port, namespace],
+        &[&name, &mapping, namespace],
     );
     let select = kubectl(
         "set selector service {} {}={} -n {}",

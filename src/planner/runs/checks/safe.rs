@@ -138,7 +138,12 @@ fn is_safe_to_remove(situation: &Situation<'_>, pod: &PodName, plan: &Plan) -> V
         set.replicas.saturating_sub(1)
     };
     let mut objections = scale_down_objections(situation, replicas);
-    let removal = down::removal(situation, pod, replicas, None);
+    let last_replicas = if let Goal::ScaleDown { to, .. } = plan.goal {
+        to
+    } else {
+        replicas
+    };
+    let removal = down::removal(situation, pod, replicas, last_replicas, None);
     if removal.still_empty.is_some() && !expects_member(plan, pod) {
         return Verdict::broken(format!(
             "{pod} has joined its cluster since the plan was made"

@@ -163,9 +163,9 @@ fn a_member_that_is_not_ready_is_migrated_only_with_an_override() {
         .iter()
         .map(|objection| (objection.rule.code(), objection.rule.allow()))
         .collect();
-    assert_eq!(codes, [("movedUnready", Some(Allow::Crash))]);
+    assert_eq!(codes, [("movedUnready", Some(Allow::Downtime))]);
     let allowed = Migrate {
-        overrides: Overrides::Given(vec![Allow::Crash]),
+        overrides: Overrides::Given(vec![Allow::Downtime]),
         ..Migrate::default()
     };
     let plan = plan_migration(&unhealthy(|_| ()), "db-2", &allowed).unwrap();
@@ -431,6 +431,7 @@ fn cleanup_deletes_only_the_old_volumes_of_the_member() {
                 cluster.snapshot.claims[0].meta.created,
                 cluster.volume(0).meta.created,
             ) = (now, volume_created);
+            cluster.volume(1).meta.created = now;
         })
     };
     assert_eq!(
