@@ -76,6 +76,7 @@ const EMPTY_VOLUME_BYTES: u64 = 32 << 10;
 const MEASURED_SECONDS: i64 = 300;
 
 /// A database container whose data is not on a PVC.
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub(crate) struct EphemeralData<'a> {
     pub(crate) container: &'a ContainerSpec,
     pub(crate) cache: bool,

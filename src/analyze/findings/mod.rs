@@ -51,7 +51,6 @@ pub(super) fn find<'a>(
     rollout::find_set(context, &mut findings);
     rollout::find(context, &head.rollout, (engine, topology), &mut findings);
     ordinals::find(context, &mut findings);
-    orphans::find(database, context, topology, orphaned_claims, &mut findings);
     scaled_away::find(database, context, topology, orphaned_claims, &mut findings);
     claims::find(context, &mut findings);
     volumes::find(context, &mut findings);
@@ -77,6 +76,7 @@ pub(super) fn find<'a>(
     connections::find(context, topology, &mut findings);
     clients::find(database, context, engine, topology, &mut findings);
     dead_routes::find(database, context, topology, &mut findings);
+    orphans::find(database, context, topology, orphaned_claims, &mut findings);
     loopback::find(context, engine, &mut findings);
     poolers::find(database, context, topology, &mut findings);
     separation::find(context, engine, topology, &mut findings);

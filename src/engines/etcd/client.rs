@@ -361,7 +361,7 @@ fn settings_from_arguments(container: &ContainerSpec) -> Option<Vec<String>> {
 
 /// The command line of etcdctl without a script. A journal may be forged, so no setting can name
 /// another host. The certificate of the server need not name the loopback address.
-fn direct(client: &str, args: &[&str]) -> Vec<String> {
+fn direct(client: &str, words: &[&str]) -> Vec<String> {
     let mut argv = vec!["etcdctl".to_owned()];
     for (name, value) in client.split(' ').filter_map(|word| word.split_once('=')) {
         match name {
@@ -373,7 +373,7 @@ fn direct(client: &str, args: &[&str]) -> Vec<String> {
             _ => {}
         }
     }
-    argv.extend(args.iter().map(|&word| word.to_owned()));
+    argv.extend(words.iter().map(|&word| word.to_owned()));
     argv
 }
 

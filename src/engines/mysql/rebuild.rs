@@ -95,9 +95,13 @@ fn check_server_id(
     request: &AdditionRequest<'_>,
 ) -> Option<Objection> {
     let set = request.workload;
-    let (sibling, server) = probed_pods
+    let mut siblings = probed_pods
         .responding()
-        .find(|(probed, _)| set.ordinal_of(probed.name()).is_some())?;
+        .filter(|(probed, _)| set.ordinal_of(probed.name()).is_some());
+    let (sibling, server) = siblings.next()?;
+    if siblings.any(|(_, other)| other.id != server.id) {
+        return None;
+    }
     let settings = request.launch_settings.iter();
     let mut words = settings.flat_map(|setting| setting.split_whitespace());
     let is_literal = words.any(|word| {

@@ -62,10 +62,15 @@ pub(crate) fn find(
             .all(|one| i64::from(one.ordinal) < i64::from(scaler.max_replicas))
     };
     let lost = orphaned.iter().find(|one| one.claim.phase == "Lost");
-    // Kubernetes keeps the PVC of a removed replica by default, and so does `scale-down`.
+    // Kubernetes keeps the PVC of a removed replica by default, and so does `scale-down`. But if
+    // writes find no pod, the removed one may have had them.
+    let is_routed = findings
+        .iter()
+        .all(|finding| finding.code != Code::WritesUnrouted);
     let is_expected = idle
         || primary.is_none()
             && lost.is_none()
+            && is_routed
             && topology.primaries().count() == 1
             && (topology.members.iter()).all(|one| one.receiving != Some(Known::Value(false)))
             && !orphaned.iter().any(|one| may_be_original(context, one))

@@ -52,8 +52,8 @@ pub(crate) fn into_own_claim(context: &SetContext<'_>, server: &ContainerSpec) -
     let directory = format!("{}/{NEW_DIRECTORY}", path.trim_end_matches('/'));
     let variable = json!({"name": "PGDATA", "value": directory});
     let container = json!({"name": server.name.as_str(), "env": [variable]});
-    let patch = json!({"spec": {"template": {"spec": {"containers": [container]}}}});
-    reload(context, server, None, &patch)
+    let change = json!({"spec": {"template": {"spec": {"containers": [container]}}}});
+    reload(context, server, None, &change)
 }
 
 /// Dumps, creates the object of a `manifest`, patches the StatefulSet, and restores. `None` unless
