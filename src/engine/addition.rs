@@ -5,8 +5,8 @@ use itertools::Itertools;
 use super::voting_group::non_member_finding;
 use super::{Engine, HelperTask, MemberServer, ProbeAnswers};
 use crate::model::{
-    Change, ClaimPolicy, Code, Command, ContainerName, Finding, Objection, Pod, PodName, Severity,
-    Uid, Variant, Workload,
+    Change, ClaimPolicy, Code, Command, ContainerName, Finding, Objection, Pod, PodName, Role,
+    Severity, Uid, Variant, Workload,
 };
 use crate::phrase::{kubectl, text};
 use crate::plan::{Check, ObjectRef, RolesHave, SetHas, Step};
@@ -20,6 +20,8 @@ pub struct AdditionRequest<'a> {
     pub container: ContainerName,
     /// The number of members that the plan adds before this one.
     pub added_before: u32,
+    /// The number of members that it adds after this one.
+    pub added_after: u32,
     /// Whether the member starts on orphaned PVCs.
     pub reuses_volume: bool,
     /// The current members.
@@ -80,6 +82,10 @@ pub struct Addition {
     /// Whether the pod template clones another member onto an empty volume, so that no helper pod
     /// has to.
     pub is_cloned_by_template: bool,
+    /// Whether [`AdditionMethod::risk`] is ruled out for this member.
+    pub is_known_to_join: bool,
+    /// What the new member does not get by itself.
+    pub note: Option<&'static str>,
     /// Steps before its pod is created.
     pub before: Vec<Step>,
     /// The helper pod that then reads the old data, and fails unless that can catch up.
@@ -97,6 +103,8 @@ impl Addition {
             objections: Vec::new(),
             old_volume,
             is_cloned_by_template: false,
+            is_known_to_join: false,
+            note: None,
             before: Vec::new(),
             inspection: None,
             after: Vec::new(),
@@ -108,6 +116,18 @@ impl Addition {
     pub(crate) fn by_template() -> Self {
         let why = "it is unknown whether that data can catch up";
         Self::new(OldVolume::Unknown(why.to_owned()))
+    }
+
+    /// An addition by the pod template to a cluster of peers. A template that has made two members
+    /// join each other does the same for a third; an only member proves nothing.
+    pub(crate) fn by_discovery(answers: &ProbeAnswers<'_>, old_volume: OldVolume) -> Self {
+        let members = answers.topology.members.iter();
+        let joined =
+            members.filter(|one| one.role.value().is_some_and(|role| *role != Role::Detached));
+        Self {
+            is_known_to_join: joined.count() > 1,
+            ..Self::new(old_volume)
+        }
     }
 
     /// Adds a reason not to add the member.
@@ -155,6 +175,17 @@ impl AdditionMethod {
         risk: None,
         ..Self::BY_TEMPLATE
     };
+
+    /// A tested addition whose function rules out the risk where it can.
+    pub(crate) const fn planned(
+        plan: fn(&ProbeAnswers<'_>, &AdditionRequest<'_>) -> Addition,
+    ) -> Self {
+        Self {
+            joining: Joining::Steps(plan),
+            is_verified: true,
+            ..Self::BY_TEMPLATE
+        }
+    }
 
     /// The template makes a member join, or else a person with this command.
     pub(crate) const fn by_template_or(manual_command: &'static str) -> Self {

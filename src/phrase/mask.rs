@@ -49,7 +49,7 @@ pub(crate) fn mask(text: &str) -> String {
     // Most texts are empty or one name, and each pod has several.
     if text
         .chars()
-        .all(|letter| is_in_name(letter) || "./".contains(letter))
+        .all(|letter| is_in_name(letter) || "./[]".contains(letter))
     {
         return text.to_owned();
     }

@@ -118,12 +118,45 @@ fn a_drain_of_opensearch_that_cannot_finish_quotes_the_reason() {
     namespace.until("os-data", "green", |report| is_green(report, 5));
 
     let arguments = ["scale-down", "os-data", "--by", "1", "--yes"];
+    namespace.refuses(&arguments, &["accepts a shard of shop", "shards_limit"]);
+    assert_no_exclusions(&namespace);
+
+    // The same limit, set while the drain has not moved a shard yet.
+    let put = |path: &str, body: serde_json::Value| {
+        let url = format!("localhost:9200/{path}");
+        opensearch(&namespace, &["-XPUT", &url, "-d", &body.to_string()]);
+    };
+    let set_limit = |shards: i32| {
+        let limit = serde_json::json!({"routing.allocation.total_shards_per_node": shards});
+        put("shop/_settings", limit);
+    };
+    let set_recoveries = |number: u32| {
+        let key = "cluster.routing.allocation.node_concurrent_recoveries";
+        let settings = serde_json::json!({"persistent": {key: number}});
+        put("_cluster/settings", settings);
+    };
+    set_recoveries(0);
+    set_limit(-1);
     let mut running = Running::begin(&namespace, &arguments);
+    running.wait_for_output("still on os-data-2");
+    set_limit(2);
+    set_recoveries(2);
     running.wait_for_output("because no node accepts one: \"shards_limit");
     running.signal("-INT");
     running.end();
     namespace.changes(&["undo", "os-data", "--yes"]);
     assert_no_exclusions(&namespace);
+
+    // With the fourth node, the same drain has room.
+    namespace.changes(&["scale-up", "os-data", "--by", "1", "--yes"]);
+    let nodes = opensearch(&namespace, &["localhost:9200/_cat/nodes?h=name"]);
+    assert!(nodes.contains("os-data-3"), "{nodes}");
+    namespace.until("os-data", "green", |report| is_green(report, 6));
+    namespace.changes(&arguments);
+    namespace.changes(&["scale-up", "os-data", "--by", "1", "--yes"]);
+    namespace.until("os-data", "green on its kept volume", |report| {
+        is_green(report, 6)
+    });
 }
 
 pub(crate) fn masters_and_data_nodes_are_removed(namespace: &Namespace, manifest: &str) {
@@ -446,6 +479,16 @@ fn a_node_is_decommissioned(namespace: &Namespace) {
         "2"
     );
     proves("Cassandra: undo reports that a decommission cannot be undone, and changes nothing");
+
+    let grow = ["scale-up", "ca", "--by", "1", "--yes"];
+    namespace.refuses(&grow, &["--delete-pvcs"]);
+    namespace.changes(&[&grow[..], &["--delete-pvcs"]].concat());
+    // Two copies on three nodes: a node that has not streamed its ranges would answer with fewer.
+    let count = namespace.exec("ca-2", &["cqlsh", "-e", "SELECT count(*) FROM shop.t"]);
+    let count = count.ok();
+    assert!(count.contains("200"), "{count}");
+    namespace.until("ca", "three nodes in one ring again", is_healthy);
+    proves("Cassandra 2 -> 3: the new node has its rows");
 }
 
 #[test]

@@ -230,4 +230,11 @@ fn a_broker_is_drained(namespace: &Namespace) {
     proves(
         "2 -> 1 brokers: its partitions have moved to both StatefulSets, and every message exists",
     );
+
+    namespace.changes(&["scale-up", "kafka-broker", "--by", "1", "--yes"]);
+    let create = "--create --topic fresh --replica-assignment 101";
+    tool(namespace, COMBINED, "topics", create);
+    let fresh = tool(namespace, COMBINED, "topics", "--describe --topic fresh");
+    assert!(fresh.contains("Leader: 101"), "{fresh}");
+    proves("1 -> 2 brokers: the one on the kept volume leads a new topic");
 }

@@ -180,7 +180,7 @@ fn a_replica_is_removed_and_added_again(namespace: &Namespace) {
 
 /// Four shards with a password, of which the last two ordinals are one.
 #[test]
-fn the_slots_of_a_removed_shard_are_spread_evenly() {
+fn the_slots_of_a_removed_or_added_shard_are_spread_evenly() {
     let namespace = Namespace::new("shard-spread");
     let changes = [
         ("replicas: 6", "replicas: 8"),
@@ -218,17 +218,24 @@ fn the_slots_of_a_removed_shard_are_spread_evenly() {
     running.end();
     namespace.changes(&["resume", "shard", "--yes", "--take-over"]);
 
-    let values = shell("seq 3000 | sed 's/.*/GET key&/' | valkey-cli -c | grep -c '^[0-9]'");
-    assert_eq!(values.trim(), "3000");
-    let check = shell("valkey-cli --cluster check 127.0.0.1:6379");
-    let slots = check.lines().filter_map(|line| {
-        let (_, rest) = line.split_once(" keys | ")?;
-        rest.split(' ').next()?.parse::<u32>().ok()
-    });
-    let slots: Vec<u32> = slots.collect();
-    assert!(
-        slots.len() == 3 && slots.iter().all(|number| number.abs_diff(5461) <= 2),
-        "{check}"
-    );
-    assert!(valkey(&namespace, "shard-0", &["CLUSTER", "INFO"]).contains("known_nodes:6"));
+    let assert_shards = |masters: u32| {
+        let values = shell("seq 3000 | sed 's/.*/GET key&/' | valkey-cli -c | grep -c '^[0-9]'");
+        assert_eq!(values.trim(), "3000");
+        let check = shell("valkey-cli --cluster check 127.0.0.1:6379");
+        let shards = check.lines().filter_map(|line| {
+            let (slots, replicas) = line.split_once(" keys | ")?.1.split_once(" slots | ")?;
+            Some((slots.parse::<u32>().ok()?, replicas))
+        });
+        let even = shards.filter(|(slots, replicas)| {
+            slots.abs_diff(16384 / masters) <= 2 && replicas.starts_with("1 ")
+        });
+        assert_eq!(even.count(), masters as usize, "{check}");
+        let known = format!("known_nodes:{}", 2 * masters);
+        assert!(valkey(&namespace, "shard-0", &["CLUSTER", "INFO"]).contains(&known));
+    };
+    assert_shards(3);
+
+    // The cluster bans a forgotten node for a minute.
+    namespace.changes(&["scale-up", "shard", "--replicas", "8", "--yes"]);
+    assert_shards(4);
 }

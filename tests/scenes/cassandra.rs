@@ -64,3 +64,41 @@ fn drained_node_is_decommissioned_before_removal() {
         "a drained node counts as decommissioned: {output:?}"
     );
 }
+
+/// No probe lists tables, so each of them has a keyspace of its own here.
+#[test]
+fn ten_thousand_keyspaces_are_shown_and_planned() {
+    let scene = Scene::in_namespace("shop");
+    scene.add_stateful_set("ca", "cassandra:5.0.6", 3);
+    scene.patch(
+        "statefulsets/ca",
+        json!({"spec": {"ordinals": {"start": 1}}}),
+    );
+    for pod in ["ca-1", "ca-2", "ca-3"] {
+        scene.patch(
+            &format!("pods/{pod}"),
+            json!({"status": {"podIP": pod.replace("ca-", "127.0.0.2")}}),
+        );
+    }
+    let keyspaces: Vec<String> = (0..10_000)
+        .map(|number| {
+            format!(
+                "\ttenant_{number} -> Replication class: SimpleStrategy {{replication_factor=2}}"
+            )
+        })
+        .collect();
+    let keyspaces = format!("Keyspaces:\n{}\n", keyspaces.join("\n"));
+    scene.exec(move |_, call| {
+        let recording = recorded(&format!("cassandra/5.0.6/healthy-{}.txt", call.pod));
+        let recording = recording
+            .replace("=3}", "=2}")
+            .replace("=1}", "=2}")
+            .replace("-info\n", "-info\nseeds \"ca-1.ca\"\n")
+            .replace("Keyspaces:\n", &keyspaces);
+        prints(section(
+            &recording,
+            &format!("cassandra-{}", call.args().last()?),
+        )?)
+    });
+    scene.assert_shown_and_planned("ca");
+}

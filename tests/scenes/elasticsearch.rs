@@ -104,6 +104,9 @@ impl Cluster {
             ("defaults", json!({"defaults": defaults})),
             ("disks", disks.collect()),
         ];
+        if args == ["movability"] {
+            return "end\n".to_owned();
+        }
         let (of_node, of_cluster) = answers.split_at(3);
         let answers = if args.is_empty() { of_node } else { of_cluster };
         let lines: Vec<String> = answers
@@ -116,7 +119,8 @@ impl Cluster {
     fn serve(self, scene: &Scene) {
         scene.exec(move |_, call| {
             let args = call.args();
-            matches!(args[..], [] | ["cluster"]).then(|| prints(self.answer(&call.pod, &args)))?
+            matches!(args[..], [] | ["cluster" | "movability"])
+                .then(|| prints(self.answer(&call.pod, &args)))?
         });
     }
 }
@@ -322,4 +326,48 @@ fn throttle_is_refused_instead_of_ignored() {
         ])
         .expect_exit(4);
     assert!(output.contains("--throttle is not supported"), "{output:?}");
+}
+
+#[test]
+fn a_drain_that_awareness_would_block_is_refused_beforehand() {
+    let decider = |name: &str| json!({"decider": name, "decision": "NO", "explanation": "no"});
+    let scale_down = |second: Value| {
+        let scene = Scene::new("os", "opensearchproject/opensearch:3.6.0", 4);
+        let copies = [shard("shop", 0, "p", "os-0"), shard("shop", 0, "r", "os-3")];
+        let cluster = opensearch(4, &copies);
+        let explanation = json!({
+            "index": "shop",
+            "current_node": {"name": "os-3"},
+            "node_allocation_decisions": [
+                {"node_name": "os-0", "deciders": [decider("same_shard"), decider("awareness")]},
+                {"node_name": "os-1", "deciders": second},
+                {"node_name": "os-2", "deciders": [decider("awareness")]},
+            ],
+        });
+        scene.exec(move |_, call| match call.args()[..] {
+            ["movability"] if call.pod == "os-3" => {
+                prints(format!("explanation {explanation}\nend\n"))
+            }
+            _ => prints(cluster.answer(&call.pod, &call.args())),
+        });
+        scene.run(&["scale-down", "os", "--by", "1", "--dry-run"])
+    };
+    let refused = scale_down(json!([decider("awareness")])).expect_exit(4);
+    let reason = "no remaining node accepts a shard of shop from os-3: \"awareness: no\"";
+    assert!(refused.contains(reason), "{refused:?}");
+    scale_down(json!([])).expect_exit(0);
+}
+
+#[test]
+fn ten_thousand_shards_are_shown_and_planned() {
+    let scene = Scene::new("os", "opensearchproject/opensearch:3.6.0", 4);
+    let mut copies = Vec::new();
+    for number in 0..10_000 {
+        let index = format!("logs-application-production-2027.01.{}", number / 2);
+        for (kind, node) in [("p", number % 4), ("r", (number + 1) % 4)] {
+            copies.push(shard(&index, number % 2, kind, &format!("os-{node}")));
+        }
+    }
+    opensearch(4, &copies).serve(&scene);
+    scene.assert_shown_and_planned("os");
 }

@@ -290,3 +290,29 @@ fn without_free_memory_in_any_broker_the_screen_says_so() {
         "{output:?}"
     );
 }
+
+#[test]
+fn ten_thousand_partitions_are_shown_and_planned() {
+    let scene = Scene::new("kafka", IMAGE, 3);
+    let partition = |number: u32| {
+        let (leader, follower) = (number % 3, (number + 1) % 3);
+        format!(
+            "\tTopic: orders.production.events-{}\tPartition: {}\tLeader: {leader}\tReplicas: \
+             {leader},{follower}\tIsr: {leader},{follower}",
+            number / 10,
+            number % 10
+        )
+    };
+    let all = (0..10_000).map(partition).collect::<Vec<_>>().join("\n");
+    // The controllers run elsewhere.
+    let now = 1_795_201_835_918;
+    let quorum = [(7, "Leader"), (8, "Follower"), (9, "Follower")];
+    let quorum = quorum.map(|(id, status)| (id, 100, 0, now, status));
+    scene.exec(move |_, call| match call.args()[..] {
+        ["kafka" | "kafka-stored"] => server(call.ordinal()),
+        ["kafka-topics"] => prints(sections([("topics", all.as_str())])),
+        ["kafka-voters"] => prints(sections([("voters", voters(&quorum).as_str())])),
+        _ => None,
+    });
+    scene.assert_shown_and_planned("kafka");
+}

@@ -370,6 +370,19 @@ impl Scene {
         copy
     }
 
+    /// Asserts that a healthy database of any size has short screens, and can lose a member.
+    #[track_caller]
+    pub(crate) fn assert_shown_and_planned(&self, set: &str) {
+        let status = self.run(&["status", set, "--probe-timeout", "2m"]);
+        let status = status.expect_exit(0);
+        let plan = self.run(&["scale-down", set, "--by", "1", "--dry-run"]);
+        for output in [status, plan.expect_exit(0)] {
+            let lines = output.stdout.lines().chain(output.stderr.lines());
+            assert!(lines.count() < 40, "{output:?}");
+            assert!(!output.contains("unknown ("), "{output:?}");
+        }
+    }
+
     /// Returns the status of a StatefulSet.
     #[track_caller]
     pub(crate) fn status(&self, set: &str) -> Value {

@@ -6,6 +6,7 @@
 //! view of nodes in the ring counts. The recordings in `tests/data/cassandra` are from Cassandra
 //! 5.0.6.
 
+mod addition;
 mod compactions;
 mod description;
 mod findings;
@@ -23,7 +24,7 @@ mod tests;
 use crate::engine::condition::{WithId, judge};
 use crate::engine::fingerprint::Fingerprint;
 use crate::engine::{
-    AdditionMethod, Engine, FixedSettings, Joining, Maintenance, RemovalMethod, Restart, Resync,
+    AdditionMethod, Engine, FixedSettings, Maintenance, RemovalMethod, Restart, Resync,
 };
 
 /// How a workload is recognised as Cassandra. Port 9042 alone could also be YugabyteDB or Scylla.
@@ -86,9 +87,8 @@ pub(super) const ENGINE: Engine = Engine {
         ..Restart::PLAIN
     },
     addition: AdditionMethod {
-        joining: Joining::TemplateOnEmptyVolume,
         risk: Some("may start a cluster of its own, or a seed, which joins without data"),
-        ..AdditionMethod::BY_TEMPLATE
+        ..AdditionMethod::planned(addition::addition)
     },
     peer_ports: &[7000],
     log_files: Some("/var/log/cassandra/system.log"),

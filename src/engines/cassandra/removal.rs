@@ -438,7 +438,7 @@ fn check_seeds(
 }
 
 /// Whether a seed is the node of a pod: by address, by pod name, or by pod name and Service.
-fn belongs_to(seed: &str, pod: &Pod) -> bool {
+pub(super) fn belongs_to(seed: &str, pod: &Pod) -> bool {
     let host = match seed.rsplit_once(':') {
         // An IPv6 address contains colons; with a port it is in brackets.
         Some((host, port))

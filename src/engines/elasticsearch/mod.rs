@@ -20,7 +20,9 @@ mod tests;
 
 use crate::engine::condition::{WithId, judge};
 use crate::engine::fingerprint::Fingerprint;
-use crate::engine::{Engine, FixedSettings, RemovalMethod, Restart, Resync};
+use crate::engine::{
+    Addition, AdditionMethod, Engine, FixedSettings, OldVolume, RemovalMethod, Restart, Resync,
+};
 
 /// How a workload is recognised as Elasticsearch or OpenSearch.
 const FINGERPRINT: Fingerprint = Fingerprint {
@@ -79,6 +81,11 @@ pub(super) const ENGINE: Engine = Engine {
             "starts a new cluster if only it is in the initial master nodes",
         )
     }),
+    // The master decides which shards of an old volume are still of use.
+    addition: AdditionMethod::planned(|answers, _| {
+        Addition::by_discovery(answers, OldVolume::CatchesUp)
+    }),
+    precondition_probe: Some(node::movability_probe),
     role_probes: &[node::ID],
     operations: operations::OPERATIONS,
     fixed_settings: FixedSettings::JVM,

@@ -42,6 +42,26 @@ pub(super) fn probes(container: &ContainerName) -> Vec<Probe> {
     vec![probe(ID, &[]), probe(CLUSTER.id, &["cluster"])]
 }
 
+/// ID of the probe that asks, before a plan is made, where the shards of a node could go.
+const MOVABILITY: &str = "elasticsearch-movability";
+
+pub(super) fn movability_probe(container: &ContainerName) -> Probe {
+    Probe {
+        id: MOVABILITY,
+        container: container.clone(),
+        argv: probe_argv(SCRIPT, &["movability"]),
+    }
+}
+
+/// The answers of [`movability_probe`] for a sample of the shards of a pod; empty without any.
+pub(super) fn movability(outputs: &[&ProbeOutput], pod: &Pod) -> Vec<Explanation> {
+    let text = answer::stdout_of(outputs, pod, MOVABILITY).unwrap_or_default();
+    let lines = text.lines();
+    lines
+        .filter_map(|line| document(line.strip_prefix("explanation ")).ok())
+        .collect()
+}
+
 /// Response of one node. A part that is missing or was refused is unknown, with the reason.
 #[derive(Clone, Debug)]
 pub(super) struct NodeResponse {
@@ -71,6 +91,8 @@ pub(super) struct NodeResponse {
 /// <https://www.elastic.co/docs/api/doc/elasticsearch/operation/operation-cluster-allocation-explain>
 #[derive(Clone, Debug, Deserialize)]
 pub(super) struct Explanation {
+    #[serde(default)]
+    pub(super) index: String,
     current_node: NamedNode,
     #[serde(default)]
     node_allocation_decisions: Vec<NodeDecision>,
@@ -83,6 +105,10 @@ struct NamedNode {
 
 #[derive(Clone, Debug, Deserialize)]
 struct NodeDecision {
+    #[serde(default)]
+    node_name: String,
+    /// Empty if the node would accept the shard.
+    #[serde(default)]
     deciders: Vec<Decider>,
 }
 
@@ -95,20 +121,39 @@ struct Decider {
 }
 
 impl Explanation {
-    /// Why no other node takes a shard of this one. A node that has a copy of it never does, so any
-    /// other reason says more.
+    /// Why no other node takes a shard of this one.
     pub(super) fn for_node(&self, name: &str) -> Option<String> {
         if self.current_node.name != name {
             return None;
         }
-        let has_copy = |node: &&NodeDecision| {
-            let mut deciders = node.deciders.iter();
-            deciders.any(|one| one.name == "same_shard")
-        };
-        let node = self.node_allocation_decisions.iter().min_by_key(has_copy)?;
-        let refusal = node.deciders.iter().find(|one| one.decision == "NO")?;
-        let reason = format!("{}: {}", refusal.name, refusal.explanation);
-        Some(Quote::from(reason).to_string())
+        Some(self.refusal(&[])?.quoted())
+    }
+
+    /// Why none of the nodes that remain takes the shard, unless each of them has a copy already.
+    pub(super) fn without(&self, removed: &[&str]) -> Option<String> {
+        let refusal = self.refusal(removed)?;
+        (refusal.name != SAME_SHARD).then(|| refusal.quoted())
+    }
+
+    /// A reason of the nodes other than `ignored`, if all of them refuse. A node that has a copy
+    /// always does, so any other reason says more.
+    fn refusal(&self, ignored: &[&str]) -> Option<&Decider> {
+        let nodes = self.node_allocation_decisions.iter();
+        let mut reasons = Vec::new();
+        for node in nodes.filter(|node| !ignored.contains(&node.node_name.as_str())) {
+            let refusals = node.deciders.iter().filter(|one| one.decision == "NO");
+            reasons.push(refusals.min_by_key(|one| one.name != SAME_SHARD)?);
+        }
+        reasons.into_iter().min_by_key(|one| one.name == SAME_SHARD)
+    }
+}
+
+/// The decider that keeps two copies of a shard apart.
+const SAME_SHARD: &str = "same_shard";
+
+impl Decider {
+    fn quoted(&self) -> String {
+        Quote::from(format!("{}: {}", self.name, self.explanation)).to_string()
     }
 }
 

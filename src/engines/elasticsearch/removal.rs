@@ -4,7 +4,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::maintenance::MaintenanceCheck;
-use super::node::{ListedNode, Settings};
+use super::node::{ListedNode, Settings, movability};
 use super::operations::{CLEAR_VOTING_EXCLUSIONS, EXCLUDE_FROM_VOTING, SET_EXCLUSIONS};
 use super::topology::{ClusterView, ProbedPod, ProbedPods, read_pods};
 use super::{objections, watermark};
@@ -13,7 +13,7 @@ use crate::engine::removal::{ClusterAdmin, last_pod, observed_undo, passes_if};
 use crate::engine::shortage::quorum_at_risk;
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
 use crate::model::{Known, Measure, Objection, Rule, Verdict};
-use crate::phrase::{count, few};
+use crate::phrase::{count, few, name_or_quote};
 use crate::plan::{Check, Step, Timeout, Undo};
 
 /// Names of the nodes that are excluded from shard allocation.
@@ -42,6 +42,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         .map(ProbedPod::node_name)
         .collect();
     objections.extend(too_few_nodes(&removed, &view));
+    objections.extend(check_movable(answers, probed, &removed, &view));
     objections.extend(check_all_available(&view));
     objections.extend(check_settings(probed.node_name(), &view));
     objections.extend(watermark::objection(probed.node_name(), &removed, &view));
@@ -110,6 +111,33 @@ fn current_objections(
             crate::engine::removal::for_good(one).requirement(limit)
         })
         .collect()
+}
+
+/// Refuses a drain that would never end, with the reason of the cluster itself. What a sample
+/// misses, the wait reports.
+fn check_movable(
+    answers: &ProbeAnswers<'_>,
+    probed: &ProbedPod<'_>,
+    removed: &[&str],
+    view: &ClusterView,
+) -> Option<Objection> {
+    let explanations = movability(answers.outputs, probed.pod);
+    // Such an index drops a replica instead.
+    let mut fixed = explanations
+        .iter()
+        .filter(|one| !view.auto_expanded.contains_key(&one.index));
+    let (index, why) = fixed.find_map(|one| Some((&one.index, one.without(removed)?)))?;
+    let reason = format!(
+        "no remaining node accepts a shard of {} from {}: {why}",
+        name_or_quote(index),
+        probed.node_name()
+    );
+    let objection = Rule::Allocation.permanent(reason);
+    Some(
+        objection
+            .requirement("every shard must be able to move")
+            .fix("change that setting, or add a node that it allows"),
+    )
 }
 
 /// The shards of a node that is down are unassigned, so it appears to be empty.
@@ -184,8 +212,7 @@ fn too_few_nodes(removed: &[&str], view: &ClusterView) -> Vec<Objection> {
     found
 }
 
-/// Whether a node has a data role of any tier. Whether a tier accepts the shards is seen only while
-/// they move.
+/// Whether a node has a data role of any tier.
 pub(super) fn stores_data(row: &ListedNode) -> bool {
     row.roles.contains(['d', 'h', 'w', 'c', 's', 'f'])
 }

@@ -77,6 +77,11 @@ impl Partition<'_> {
         format!("{}[{}]", identifier(self.topic), self.number)
     }
 
+    /// What tells it from the others, without the cost of [`Self::name`].
+    pub(super) fn key(&self) -> (&str, u32) {
+        (self.topic, self.number)
+    }
+
     /// Whether it accepts writes with `acks=all`.
     pub(super) fn accepts_writes(&self) -> bool {
         // Newer versions cap min.insync.replicas at the number of replicas.

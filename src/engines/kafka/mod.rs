@@ -15,7 +15,8 @@ mod topology;
 use crate::engine::condition::{WithId, judge};
 use crate::engine::fingerprint::Fingerprint;
 use crate::engine::{
-    AdditionMethod, Engine, FixedSettings, LeaderTransfer, Operations, RemovalMethod, Resync,
+    Addition, AdditionMethod, Engine, FixedSettings, LeaderTransfer, OldVolume, Operations,
+    RemovalMethod, Resync,
 };
 
 /// How a workload is recognised as Kafka.
@@ -72,7 +73,16 @@ pub(super) const ENGINE: Engine = Engine {
         ..removal::OPERATIONS
     },
     fixed_settings: FixedSettings::JVM,
-    addition: AdditionMethod::by_template_or("kafka-metadata-quorum.sh add-controller"),
+    addition: AdditionMethod {
+        manual_command: Some("kafka-metadata-quorum.sh add-controller"),
+        // A broker truncates what its old volume has beyond the leaders.
+        ..AdditionMethod::planned(|answers, _| Addition {
+            note: Some(
+                "existing partitions stay where they are; kafka-reassign-partitions.sh moves them",
+            ),
+            ..Addition::by_discovery(answers, OldVolume::CatchesUp)
+        })
+    },
     peer_ports: &[9093],
     ..Engine::UNKNOWN
 };

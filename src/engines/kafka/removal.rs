@@ -25,7 +25,7 @@ const DRAIN_TIMEOUT: Timeout = Timeout::seconds(24 * 60 * 60);
 /// For a while after an election, commands are still sent to the previous leader.
 const TIMEOUT: Timeout = Timeout::seconds(5 * 60);
 
-/// Maximum length of a reassignment in bytes: it is passed as one command-line argument.
+/// The size of an assignment that a journal can store, in bytes: about 1,200 partitions.
 const MAX_PLAN_BYTES: usize = 100_000;
 
 const SCRIPT: &str = concat!(
@@ -148,9 +148,8 @@ fn check_all_listed(
     own_view: &[Partition<'_>],
     partitions: &[Partition<'_>],
 ) -> Result<(), String> {
-    let unlisted = |one: &&Partition<'_>| {
-        one.is_on(id) && !partitions.iter().any(|other| other.name() == one.name())
-    };
+    let listed: BTreeSet<_> = partitions.iter().map(Partition::key).collect();
+    let unlisted = |one: &&Partition<'_>| one.is_on(id) && !listed.contains(&one.key());
     own_view.iter().find(unlisted).map_or(Ok(()), |partition| {
         Err(format!(
             "{} has {}, which the remaining brokers do not list",
@@ -190,9 +189,7 @@ fn drain(
             .iter()
             .map(|(partition, _)| (*partition, partition.replicas.as_slice())),
     );
-    if original.len() > MAX_PLAN_BYTES {
-        objections.push(too_many_partitions(moved.len()));
-    }
+    let original = Some(original.as_str()).filter(|json| json.len() <= MAX_PLAN_BYTES);
     let removed = probed_pods
         .iter()
         .filter(|probed| !request.remains(probed.pod) && probed.partitions().is_some());
@@ -202,7 +199,7 @@ fn drain(
 
     let shares = shares(id, &moved, probed_pods);
     // Even a broker that is empty now may have partitions when the steps run.
-    let [first, late, last] = reassign(admin, request.throttle, &targets, &racks, &original);
+    let [first, late, last] = reassign(admin, request.throttle, &targets, &racks, original);
     let mut before = vec![request.when_safe(first), late];
     if request.throttle.is_some() {
         before = with_throttle_removal(admin, before);
@@ -322,14 +319,6 @@ fn too_few_brokers(unmovable: &[String], left: usize) -> Objection {
         )
 }
 
-fn too_many_partitions(number: usize) -> Objection {
-    let rule = "the reassignment must fit into one command";
-    Rule::Health
-        .permanent(format!("{} to move", count(number, "partition")))
-        .requirement(rule)
-        .fix("move most of them first with `kafka-reassign-partitions`")
-}
-
 /// Returns the objections against removing a controller from the quorum.
 fn controller_objections(
     own: &Voter<'_>,
@@ -364,7 +353,8 @@ fn is_in_sync(admin: &ClusterAdmin<'_>) -> Check {
     admin.check(BrokerState::InSync, "is in sync for all its partitions")
 }
 
-/// Moves the broker's partitions to the `targets`. The undo restores the `original` assignment.
+/// Moves the broker's partitions to the `targets`. The undo restores the `original` assignment, if
+/// the journal has room for it.
 ///
 /// Kafka places new topics on this broker until it is unregistered. A second step moves those that
 /// came during the first, which can take hours. A third, for the end of the run, replaces the
@@ -374,7 +364,7 @@ fn reassign(
     throttle: Option<u64>,
     targets: &[u32],
     racks: &Racks<'_>,
-    original: &str,
+    original: Option<&str>,
 ) -> [Step; 3] {
     let name = admin.name;
     let (rate, limit) = match throttle {
@@ -401,11 +391,16 @@ fn reassign(
         ),
         drain(&rate),
     );
-    let move_back = admin.via.poll(
-        format!("move the partitions back to {name}{limit}"),
-        admin.operation(&REASSIGN, &[original, &rate]),
-    );
-    let undo = Undo::by(move_back, AppliedWhen::Idempotent, vec![is_in_sync(admin)]);
+    let undo = match original {
+        Some(original) => {
+            let move_back = admin.via.poll(
+                format!("move the partitions back to {name}{limit}"),
+                admin.operation(&REASSIGN, &[original, &rate]),
+            );
+            Undo::by(move_back, AppliedWhen::Idempotent, vec![is_in_sync(admin)])
+        }
+        None => Undo::not_needed("so many partitions stay on their new brokers"),
+    };
     // A wait for an empty broker would not end if a topic is created after the listing.
     let one_pass = |effect, undo| Step {
         ensures: vec![admin.check(BrokerState::Settled, "has no partition that is moving")],

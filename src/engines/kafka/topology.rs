@@ -1,6 +1,6 @@
 //! Members, objections and findings from the output of all brokers.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
 
 use super::answers::{Partition, ProbedPod, ProbedPods, Server, Voter, read_pods, running_brokers};
 use crate::engine::answer::{identifier, one_line};
@@ -79,9 +79,13 @@ pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutp
         .iter()
         .filter_map(ProbedPod::partitions)
         .flatten();
+    let (writable, others): (Vec<_>, Vec<_>) = partitions.partition(|one| one.accepts_writes());
+    let writable: HashSet<_> = writable.iter().map(|one| one.key()).collect();
     topology.findings.extend(data_without_writes(
         workload,
-        partitions.map(|one| (one.name(), one.accepts_writes())),
+        others
+            .iter()
+            .map(|one| (one.name(), writable.contains(&one.key()))),
     ));
     if let Some(partitions) = reported {
         topology

@@ -7,6 +7,7 @@
 
 mod clients;
 mod cluster;
+mod cluster_addition;
 mod cluster_removal;
 mod configuration;
 mod consumers;
@@ -35,7 +36,7 @@ use crate::engine::condition::{WithId, judge};
 use crate::engine::data_directory::DataFormat;
 use crate::engine::script::console_argv;
 use crate::engine::{
-    AdditionMethod, Copies, Engine, FixedSettings, FollowEmpty, Joining, Operations, Promoter,
+    AdditionMethod, Copies, Engine, FixedSettings, FollowEmpty, Operations, Promoter,
     RemovalMethod, Restart, Resync,
 };
 use crate::model::DumpMethod;
@@ -110,7 +111,7 @@ pub(super) const ENGINE: Engine = Engine {
     operations: Operations {
         pipes: operations::PIPES,
         cleanups: operations::CLEANUPS,
-        slow: &[operations::SPREAD_SLOTS],
+        slow: &[operations::SPREAD_SLOTS, operations::TAKE_SLOTS],
         ..operations::OPERATIONS
     },
     copies: Copies {
@@ -123,10 +124,8 @@ pub(super) const ENGINE: Engine = Engine {
         cpu: "io-threads",
     },
     addition: AdditionMethod {
-        joining: Joining::Steps(resync::addition),
         risk: Some("may start a second primary"),
-        is_verified: true,
-        ..AdditionMethod::BY_TEMPLATE
+        ..AdditionMethod::planned(resync::addition)
     },
     peer_ports: &[6379, 16379, 26379],
     log_files: Some("/var/log/redis/*.log /data/redis*.log"),

@@ -8,6 +8,7 @@ use crate::plan::HELPER_INPUT;
 
 const CHANGE: &str = concat!(include_str!("settings.sh"), include_str!("change.sh"));
 const DATA_FILES: &str = include_str!("data-files.sh");
+const SLOTS: &str = concat!(include_str!("../recipients.sh"), include_str!("slots.sh"));
 const MODULES: &str = include_str!("modules.sh");
 const ENTRIES: &str = concat!(
     include_str!("configuration/tables.sh"),
@@ -21,9 +22,13 @@ operations! {
         server(concat!(include_str!("../recipients.sh"), include_str!("remove-node.sh")), args)
     };
     /// The node ID of the master, and those of the masters that get its slots.
-    SPREAD_SLOTS = "redis.spread-slots" (Word, Word) [Word] => |args| {
-        server(concat!(include_str!("../recipients.sh"), include_str!("spread-slots.sh")), args)
-    };
+    SPREAD_SLOTS = "redis.spread-slots" (Word, Word) [Word]
+        => |args| server(&[SLOTS, include_str!("spread-slots.sh")].concat(), args);
+    /// The new master.
+    TAKE_SLOTS = "redis.take-slots" (Host)
+        => |args| server(&[SLOTS, include_str!("take-slots.sh")].concat(), args);
+    JOIN_CLUSTER = "redis.join-cluster" (Host, OneOf(&["master", "replica"]))
+        => |args| server(include_str!("join-cluster.sh"), args);
     RESET_SENTINEL = "redis.reset-sentinel" (Text)
         => |args| sentinel(include_str!("reset-sentinel.sh"), args);
     TEST_CONNECTION = "redis.test-connection" (Host, Number)

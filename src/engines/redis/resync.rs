@@ -46,7 +46,10 @@ pub(super) fn addition(answers: &ProbeAnswers<'_>, request: &AdditionRequest<'_>
     if only_sentinel(&request.workload.template.containers).is_some() {
         return Addition::new(OldVolume::CatchesUp);
     }
-    if !request.reuses_volume || is_cluster(&probed_pods) {
+    if is_cluster(&probed_pods) {
+        return super::cluster_addition::addition(&probed_pods, request);
+    }
+    if !request.reuses_volume {
         return Addition::by_template();
     }
     let Some(master) = request.primary(answers) else {

@@ -2,22 +2,8 @@
 # the fewest. Ends with `ok` once it has neither slots nor replicas. No slot is left open between two calls.
 expected_id=$1
 shift
-batch=256
 
 [ "$(cli CLUSTER MYID)" = "$expected_id" ] || failed "the node in this container is not $expected_id"
-nodes=$(cli CLUSTER NODES)
-# Prints the number of slots of the node $1. They follow the eighth field; one in brackets is being migrated.
-count_slots() {
-  printf '%s\n' "$nodes" | values_of "$1 " | {
-    read -r _ _ _ _ _ _ _ ranges || exit 1
-    set -f
-    sum=0
-    for range in $ranges; do
-      case $range in '['*) ;; *) sum=$((sum + ${range#*-} - ${range%-*} + 1)) ;; esac
-    done
-    echo "$sum"
-  }
-}
 left=$(count_slots "$expected_id")
 target='' fewest=16384
 for id; do
@@ -27,18 +13,12 @@ for id; do
   if [ "$number" -lt "$fewest" ]; then target=$id fewest=$number; fi
 done
 
-# The tool logs in to every node that the cluster lists, and any pod can join the cluster bus.
-printf '%s\n' "$nodes" | while read -r _ address _; do
-  address=${address%%@*}
-  [ -z "$password" ] || recipient "${member_recipients-}" "${address%:*}" >/dev/null || failed "the node at $address is no pod of this database"
-done
+require_own_nodes
 if [ "$left" -gt 0 ]; then
   number=$(((16384 + $# - 1) / $# - fewest))
   if [ "$number" -gt "$batch" ] || [ "$number" -le 0 ]; then number=$batch; fi
   if [ "$number" -gt "$left" ]; then number=$left; fi
-  run_client=''
-  attempt cli --cluster reshard "${host:-127.0.0.1}:$port" --cluster-from "$expected_id" --cluster-to "$target" --cluster-slots "$number" \
-    --cluster-pipeline 100 --cluster-yes
+  move_slots "$expected_id" "$target" "$number"
   again "$((left - number)) slots are left"
 fi
 

@@ -131,6 +131,7 @@ pub(crate) fn is_in_sync(situation: &Situation<'_>, pod: &PodName) -> Verdict {
         Known::Value(Role::Detached) => {
             Verdict::not_yet(format!("{pod} is not in the cluster yet"))
         }
+        Known::Value(Role::Primary) if situation.is_sharded() => Verdict::Passes,
         Known::Value(Role::Primary | Role::StandbyLeader) => {
             Verdict::not_yet(format!("{pod} runs as a primary"))
         }

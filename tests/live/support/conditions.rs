@@ -104,7 +104,7 @@ const EXEMPTIONS: &[Exemption] = &[
     },
     Exemption {
         tests: "cassandra citus* db-repmgr etcd* ga ga-* gr-* kafka minio mongo-* mq nats \
-                opensearch patroni rethink vault yb zk",
+                opensearch patroni rethink undrainable vault yb zk",
         from: &[Condition::Quota],
         because: "the quota is sized for a primary with two replicas",
     },

@@ -97,6 +97,7 @@ pub fn scale_up(
             workload: set,
             name: pod.clone(),
             added_before: from - set.replicas,
+            added_after: request.to - from - 1,
             reuses_volume: !orphaned.is_empty() && !request.delete_pvcs,
             servers: &servers,
             launch_settings: &request.launch_settings,
@@ -110,8 +111,11 @@ pub fn scale_up(
             fill(situation, &member, rebuild, &mut addition, &mut plan);
         }
         let mut found = addition.objections.clone();
-        let is_prepared =
-            is_filled || (member.reuses_volume && addition.old_volume == OldVolume::CatchesUp);
+        let is_prepared = is_filled
+            || addition.is_known_to_join
+            || (member.reuses_volume
+                && addition.old_volume == OldVolume::CatchesUp
+                && !situation.topology.is_peer_cluster());
         if let Some(mut objection) = check_template_role(situation, is_prepared) {
             if is_fillable && check_template_role(situation, true).is_none() {
                 objection =
@@ -152,6 +156,11 @@ pub fn scale_up(
                 "if {pod} does not join by itself, add it with `{command}`"
             ));
         }
+        if let Some(note) = addition.note.map(Text::from)
+            && !plan.notes.contains(&note)
+        {
+            plan.notes.push(note);
+        }
         add_phases(&mut plan, situation, &member, &orphaned, addition);
     }
 
@@ -171,6 +180,15 @@ pub fn scale_up(
     plan.notes
         .extend(gitops::revert_notes(situation, request.to));
     Ok(plan.with_step_timeout(request.step_timeout))
+}
+
+/// Whether a new member would become a replica, whatever the template does with empty volumes.
+pub(in crate::planner) fn can_add_replica(situation: &Situation<'_>, pod: &PodName) -> bool {
+    can_fill(situation, &helper::plan_fill(situation, pod))
+        && check_template_role(situation, true).is_none()
+        && clients::keep_with_primary(situation, pod)
+            .objections
+            .is_empty()
 }
 
 /// Whether the engine can make empty volumes those of a replica: by a copy, or by a resync.

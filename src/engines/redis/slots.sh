@@ -1,0 +1,28 @@
+# Moves slots between the masters of a cluster, at most $batch in one call.
+batch=256
+nodes=$(cli CLUSTER NODES)
+# Prints the number of slots of the node $1. They follow the eighth field; one in brackets is being migrated.
+count_slots() {
+  printf '%s\n' "$nodes" | values_of "$1 " | {
+    read -r _ _ _ _ _ _ _ ranges || exit 1
+    set -f
+    sum=0
+    for range in $ranges; do
+      case $range in '['*) ;; *) sum=$((sum + ${range#*-} - ${range%-*} + 1)) ;; esac
+    done
+    echo "$sum"
+  }
+}
+# The tools log in to every node that the cluster lists, and any pod can join the cluster bus.
+require_own_nodes() {
+  printf '%s\n' "$nodes" | while read -r _ address _; do
+    address=${address%%@*}
+    [ -z "$password" ] || recipient "${member_recipients-}" "${address%:*}" >/dev/null || failed "the node at $address is no pod of this database"
+  done
+}
+# Moves $3 slots from the node $1 to the node $2.
+move_slots() {
+  run_client=''
+  attempt cli --cluster reshard "${host:-127.0.0.1}:$port" --cluster-from "$1" --cluster-to "$2" --cluster-slots "$3" \
+    --cluster-pipeline 100 --cluster-yes
+}
