@@ -59,6 +59,7 @@ bench: ## measure the plugin against kubectl and the engines' own tools: 30,000 
 	tests/bench/pooler
 	tests/bench/rebuild
 	tests/bench/migrate
+	tests/bench/in-use
 	tests/bench/mover
 
 book: ## the documentation as a website, in target/book

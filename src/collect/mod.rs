@@ -8,6 +8,7 @@ mod deployments;
 mod diagnostics;
 mod members;
 mod migration;
+mod part;
 mod permissions;
 mod poolers;
 mod probes;
@@ -28,21 +29,21 @@ use crate::analyze::{
 use crate::cluster::{Cluster, ClusterError, Filter, Scope};
 use crate::engine::Places;
 use crate::model::{
-    Gap, HELPER_LABEL, Namespace, NodeName, Oversized, Pod, PodName, Resource, SetSpec, SetSpecs,
-    Snapshot, Workload, WorkloadName,
+    Gap, Namespace, NodeName, Oversized, PodName, Resource, SetSpec, SetSpecs, Snapshot, Workload,
+    WorkloadName,
 };
 use crate::phrase::{Text, kubectl, text};
-use crate::plan::{RequiredReads, WorkloadRef, ask_for_nodes_role};
+use crate::plan::{WorkloadRef, ask_for_nodes_role};
 use crate::wire::{self, Object};
 pub(crate) use clients::Logins;
 pub use clients::RejectedLogins;
 pub use data_loss::measure_data_loss;
 pub use deployments::read_deployments;
 pub use diagnostics::{Diagnostics, read_diagnostics};
-use members::probe_databases;
 pub use members::probe_members;
 pub(crate) use members::{forget_timeouts, members};
 use migration::{read_attachments, read_unreachable_nodes};
+pub use part::read_part;
 pub(crate) use permissions::is_allowed;
 pub use permissions::review_volume_access;
 pub(crate) use probes::SHORT_PROBE_TIMEOUT;
@@ -222,125 +223,6 @@ pub async fn read_cluster(
     Ok(collected)
 }
 
-/// Reads the StatefulSets of one database and only the objects that a waiting step needs, because
-/// it reads them again and again.
-///
-/// # Errors
-/// If it cannot be read completely. A StatefulSet that does not exist is not an error: the snapshot
-/// has none.
-pub async fn read_part(
-    cluster: &Cluster,
-    request: &ReadRequest,
-    reads: RequiredReads,
-    now: jiff::Timestamp,
-) -> Result<Snapshot, ClusterError> {
-    let only_name = if let [name] = &request.names[..] {
-        Some(format!("metadata.name={name}"))
-    } else {
-        None
-    };
-    let by_name = Filter {
-        labels: None,
-        fields: only_name.as_deref(),
-    };
-    let mut snapshot = read::<wire::StatefulSet>(cluster, &request.scope, by_name, Keep::Nothing)
-        .await?
-        .snapshot;
-    snapshot.taken_at = now;
-    require_all_sets(&snapshot)?;
-    snapshot
-        .workloads
-        .retain(|set| request.names.contains(&set.name()));
-    require_examinable(&snapshot)?;
-    let labels = match &snapshot.workloads[..] {
-        [] => return Ok(snapshot),
-        [set] => set
-            .selector
-            .labels
-            .iter()
-            .map(|(key, value)| format!("{key}={value}"))
-            .collect::<Vec<_>>()
-            .join(","),
-        _ => POD_LABEL.to_owned(),
-    };
-    if reads.pods || reads.members {
-        let own = Filter {
-            labels: Some(&labels),
-            fields: None,
-        };
-        let pods = read::<wire::Pod>(cluster, &request.scope, own, Keep::Nothing).await?;
-        snapshot.merge(pods.snapshot);
-    }
-    if reads.helper_pods {
-        let filter = Filter {
-            labels: Some(HELPER_LABEL),
-            fields: None,
-        };
-        let pods = read::<wire::Pod>(cluster, &request.scope, filter, Keep::Nothing).await?;
-        snapshot.merge(pods.snapshot);
-    }
-    if reads.every_node {
-        let nodes =
-            read::<wire::Node>(cluster, &Scope::All, Filter::default(), Keep::Nothing).await?;
-        snapshot.merge(nodes.snapshot);
-    } else if reads.nodes {
-        read_nodes_of_overdue(cluster, &mut snapshot).await?;
-    }
-    if reads.claims {
-        let claims =
-            read::<wire::Claim>(cluster, &request.scope, Filter::default(), Keep::Nothing).await?;
-        snapshot.merge(claims.snapshot);
-        snapshot.follow_renamed_claims();
-    }
-    if reads.volumes {
-        let volumes =
-            read::<wire::Volume>(cluster, &Scope::All, Filter::default(), Keep::Nothing).await?;
-        snapshot.merge(volumes.snapshot);
-    }
-    if reads.attachments {
-        let attachments =
-            read::<wire::VolumeAttachment>(cluster, &Scope::All, Filter::default(), Keep::Nothing)
-                .await?;
-        snapshot.merge(attachments.snapshot);
-    }
-    if reads.services {
-        let services =
-            read::<wire::Service>(cluster, &request.scope, Filter::default(), Keep::Nothing)
-                .await?;
-        snapshot.merge(services.snapshot);
-    }
-    if reads.endpoints {
-        let slices =
-            read::<wire::EndpointSlice>(cluster, &request.scope, Filter::default(), Keep::Nothing)
-                .await?;
-        snapshot.merge(slices.snapshot);
-    }
-    if reads.members {
-        // Members may address each other by Services. Read beside the probes, they do not prolong a
-        // pause of writes.
-        let services = async {
-            if reads.services {
-                Ok(Collected::default())
-            } else {
-                read::<wire::Service>(cluster, &request.scope, Filter::default(), Keep::Nothing)
-                    .await
-            }
-        };
-        let (probes, services) =
-            tokio::join!(probe_databases(cluster, request, &snapshot), services);
-        let mut collected = Collected {
-            snapshot,
-            ..Collected::default()
-        };
-        collected.merge_or_record_gap(Resource::Services, services)?;
-        snapshot = collected.snapshot;
-        snapshot.merge(probes);
-    }
-    snapshot.sort();
-    group_all(&mut snapshot);
-    Ok(snapshot)
-}
-
 /// Reads the StatefulSets of namespaces without other objects, grouped into databases.
 ///
 /// # Errors
@@ -433,26 +315,6 @@ pub(crate) fn require_examinable(snapshot: &Snapshot) -> Result<(), ClusterError
         Some(oversized) => Err(ClusterError::Conflict(oversized.to_string())),
         None => Ok(()),
     }
-}
-
-/// Reads the nodes of pods whose grace period has expired, one by one: these are few, and a cluster
-/// may have many nodes.
-async fn read_nodes_of_overdue(
-    cluster: &Cluster,
-    snapshot: &mut Snapshot,
-) -> Result<(), ClusterError> {
-    let overdue = |pod: &&Pod| {
-        pod.meta
-            .deleting
-            .is_some_and(|until| until < snapshot.taken_at)
-    };
-    let nodes: BTreeSet<NodeName> = snapshot
-        .pods
-        .iter()
-        .filter(overdue)
-        .filter_map(|pod| pod.node.clone())
-        .collect();
-    read_nodes(cluster, snapshot, nodes).await
 }
 
 /// Adds these nodes to a snapshot, or a gap if the user may not read them.

@@ -7,7 +7,7 @@ use futures_util::stream::{self, StreamExt};
 use tokio::time::Instant;
 
 use super::Context;
-use super::change::{Next, Runs, run_id, unless_interrupted};
+use super::change::{Choices, Next, Runs, run_id, unless_interrupted};
 use super::journal_args::journal_failure;
 use super::migrate::{CopyArgs, Member, Migrations, SETTLE_TIME, parse_node};
 use super::plan_input::{PlanArgs, PlanInput};
@@ -69,6 +69,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         request: Migrate {
             overrides: args.allow.overrides(),
             interactive,
+            is_cordoned_first: true,
             copy: args.copy.options(),
             ..Migrate::default()
         },
@@ -362,7 +363,15 @@ impl DrainCommand<'_> {
             journals.switch_to(&run.plan);
             journals.location = stored.location;
             let overrides = &self.migrations.request.overrides;
-            match Box::pin(change.resume(run, overrides, None, &journals, self.interrupt)).await {
+            match Box::pin(change.resume(
+                run,
+                overrides,
+                Choices::default(),
+                &journals,
+                self.interrupt,
+            ))
+            .await
+            {
                 Ok(()) => {}
                 Err(failure)
                     if self.interrupt.is_requested()

@@ -183,7 +183,7 @@ impl PlanInput {
             pods: true,
             ..RequiredReads::default()
         };
-        Ok(read_part(cluster, &request, reads, (context.now)()).await?)
+        Ok(read_part(cluster, &request, reads, None, (context.now)()).await?)
     }
 
     pub(super) fn request(

@@ -7,7 +7,7 @@ use itertools::Itertools;
 
 use super::Context;
 use super::adopt::Rebuilds;
-use super::change::{Change, ChangeArgs, warn_foreign};
+use super::change::{Change, ChangeArgs, Choices, warn_foreign};
 use super::journal_args::{JournalArgs, journal_failure, resume_hint, warn_unreadable_journals};
 use super::migrate::Migrations;
 use super::names::find_all;
@@ -65,6 +65,9 @@ impl Args {
   # Continue a run whose process has died, before its lock expires
   kubectl stateful resume db --take-over")]
 pub struct ResumeArgs {
+    /// New limit for the downtime of a migration with copied volumes [default: that of the run]
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    max_downtime: Option<Duration>,
     #[command(flatten)]
     allow: super::AllowArgs,
     #[command(flatten)]
@@ -129,22 +132,27 @@ enum HistoryFormat {
 /// # Errors
 /// If there is none, or it stops again.
 pub async fn resume(args: ResumeArgs, context: &Context) -> Result<(), Failure> {
-    let ResumeArgs { allow, args } = args;
+    let resume = &args;
+    let args = &resume.args;
     let cluster = Cluster::connect(&context.connect).await?;
     let change = args.change.begin(context, &cluster, args.probe_timeout());
     let mut journals =
         open_journals(&args.names, &args.change.journal_args, context, &cluster).await?;
-    let result = Box::pin(resume_selected(&change, &args, &allow, &mut journals)).await;
+    let result = Box::pin(resume_selected(&change, resume, &mut journals)).await;
     change.refusal_with_outage(result, &journals).await
 }
 
 /// Continues the run that the arguments select, and then its sequence.
 async fn resume_selected(
     change: &Change<'_>,
-    args: &Args,
-    allow: &super::AllowArgs,
+    resume: &ResumeArgs,
     journals: &mut Journals<'_>,
 ) -> Result<(), Failure> {
+    let ResumeArgs {
+        max_downtime,
+        allow,
+        args,
+    } = resume;
     // A sequence can also stop between two of its runs.
     let found = journals
         .runs()
@@ -184,7 +192,11 @@ async fn resume_selected(
 
     let interrupt = &Interrupt::default();
     if run.is_unfinished() {
-        Box::pin(change.resume(&run, &allow.overrides(), args.volume, journals, interrupt)).await?;
+        let choices = Choices {
+            volume: args.volume,
+            max_downtime: max_downtime.map(to_timeout),
+        };
+        Box::pin(change.resume(&run, &allow.overrides(), choices, journals, interrupt)).await?;
     }
 
     // The remaining runs of a sequence take their timeout from this plan.

@@ -17,6 +17,9 @@ pub(crate) struct Operations {
     pub(crate) cleanups: &'static [Definition],
     /// Those whose command may take minutes, and limits its time itself.
     pub(crate) slow: &'static [Definition],
+    /// Those that change nothing, and whose output no step of a downtime changes. They may run
+    /// before it.
+    pub(crate) constants: &'static [Definition],
     /// Those that run the server itself in a helper pod, each with the text that it logs when the
     /// work is done. Their commands may begin with assignments of variables.
     pub(crate) servers: &'static [(Definition, &'static str)],
@@ -33,6 +36,7 @@ impl Operations {
         pipes: &[],
         cleanups: &[],
         slow: &[],
+        constants: &[],
         servers: &[],
         needs_member_name: |_| false,
         lookup: |_| None,

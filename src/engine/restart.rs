@@ -61,6 +61,15 @@ pub struct Maintenance {
     pub early: Vec<Step>,
     /// Steps before it is taken down, while it still serves.
     pub before: Vec<Step>,
+    /// The step of `before` that writes what the shutdown would write. A migration also runs it
+    /// before it measures its final pass.
+    pub flush: Option<Step>,
+    /// The bytes that its shutdown writes from memory to a file.
+    pub saved_bytes: u64,
+    /// The bytes that its start reads into memory before it serves.
+    pub loaded_bytes: u64,
+    /// Whether the other members may discard changes that it needs after a long downtime.
+    pub may_fall_behind: bool,
     /// The step that takes it out of service, if its shutdown does not do that. A new pod serves
     /// again.
     pub drain: Option<Step>,

@@ -253,6 +253,13 @@ pub fn is_slow(name: &str) -> bool {
         .any(|slow| slow.name == name)
 }
 
+/// Whether an operation may run before the downtime in which its output is needed.
+pub fn is_constant(operation: &Operation) -> bool {
+    operations()
+        .flat_map(|all| all.constants)
+        .any(|constant| constant.name == operation.name)
+}
+
 /// Returns the lookup that must precede an operation, if any.
 pub fn lookup(operation: &Operation) -> Option<Lookup> {
     operations().find_map(|all| (all.lookup)(operation))

@@ -24,10 +24,13 @@ use super::effects::{
     volume_snapshots,
 };
 use super::evictions::Eviction;
+use super::head_start::{self, HeadStart};
 use super::late_start::{LateStart, USUAL_START};
 use super::preflight::{self, Preflight, Remaining};
 use super::target::{ExecutionTarget, SendError, send_sequentially};
-use crate::cluster::{Cluster, ClusterError, ExecRequest, RequestMode, Scope, Stored};
+use crate::cluster::{
+    Cluster, ClusterError, ExecRequest, RequestMode, Scope, StandbyShell, Stored,
+};
 use crate::collect::{self, Keep, Probing, ReadRequest};
 use crate::engine::Places;
 use crate::engine::data_directory::VolumeContent;
@@ -57,6 +60,9 @@ const SLOW_COMMAND_TIMEOUT: Duration = Duration::from_secs(300);
 /// Short, because the command is repeated, and the node may have failed.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// How long a downtime is put off for the sake of its own shortness.
+const HEAD_START_TIMEOUT: Duration = Duration::from_secs(3);
+
 /// How long writes wait for the scheduler, if the primary has other volumes to return to.
 const MAX_UNSCHEDULED: Duration = Duration::from_secs(10);
 
@@ -73,6 +79,8 @@ pub struct LiveCluster<'a> {
     current_activity: RefCell<Option<(String, Option<Measure>)>>,
     /// The copy of the last changes of a migrated member, if this process has made one.
     final_copy: RefCell<Option<FinalCopy>>,
+    /// What the last effect has measured.
+    measurement: RefCell<Option<Text>>,
     evictions: RefCell<Vec<Eviction>>,
     /// The output of the helper pod that has read each PVC, or the reason for its failure.
     pub(crate) inspections: RefCell<BTreeMap<ClaimName, String>>,
@@ -86,6 +94,9 @@ pub struct LiveCluster<'a> {
     first_pod: RefCell<Option<String>>,
     /// The members whose pending pod was replaced because of its requests.
     downsized: RefCell<Vec<PodName>>,
+    head_start: HeadStart,
+    /// The last snapshot with pods, once the downtime is about to begin.
+    earlier: RefCell<Option<Snapshot>>,
     terminal: Option<Terminal<'a>>,
     debug_pod: PodStart,
 }
@@ -99,6 +110,7 @@ impl<'a> LiveCluster<'a> {
             now,
             current_activity: RefCell::default(),
             final_copy: RefCell::default(),
+            measurement: RefCell::default(),
             evictions: RefCell::default(),
             inspections: RefCell::default(),
             reports: RefCell::default(),
@@ -106,6 +118,8 @@ impl<'a> LiveCluster<'a> {
             has_released: Cell::default(),
             first_pod: RefCell::default(),
             downsized: RefCell::default(),
+            head_start: HeadStart::default(),
+            earlier: RefCell::default(),
             terminal: None,
             debug_pod: PodStart::default(),
         }
@@ -163,7 +177,14 @@ impl<'a> LiveCluster<'a> {
     async fn read(&self, reads: RequiredReads) -> Result<Snapshot, ClusterError> {
         let request = self.read_request(reads);
         if !reads.everything {
-            return collect::read_part(self.cluster, &request, reads, (self.now)()).await;
+            let earlier = self.earlier.borrow().clone();
+            let now = (self.now)();
+            let reading = collect::read_part(self.cluster, &request, reads, earlier.as_ref(), now);
+            let snapshot = Box::pin(reading).await?;
+            if earlier.is_some() && (reads.pods || reads.members) {
+                self.earlier.replace(Some(snapshot.clone()));
+            }
+            return Ok(snapshot);
         }
 
         let mut collected =
@@ -198,7 +219,7 @@ impl<'a> LiveCluster<'a> {
                 key,
                 from,
                 to,
-            } => Ok(routing::set_selector(cluster, namespace, service, key, from, to, mode).await?),
+            } => Box::pin(self.set_selector(service, key, from, to)).await,
             Effect::ReplaceEndpoint { list, from, to, .. } => {
                 self.replace_endpoint(list, from, to).await
             }
@@ -272,13 +293,7 @@ impl<'a> LiveCluster<'a> {
                 from,
                 into,
                 description: _,
-            } => {
-                self.ensure_same_member(&into.pod).await?;
-                let reader = self
-                    .command(&into.pod.name, &into.container, &into.operation)
-                    .await?;
-                self.pipe(from, &reader).await
-            }
+            } => Box::pin(self.pipe_between(from, into)).await,
             Effect::PipeToNewPod {
                 from,
                 member,
@@ -644,6 +659,23 @@ impl<'a> LiveCluster<'a> {
         .map_err(SendError::from)
     }
 
+    async fn set_selector(
+        &self,
+        service: &ObjectRef,
+        key: &str,
+        from: &str,
+        to: &str,
+    ) -> Result<(), SendError> {
+        let (cluster, namespace) = (self.cluster, &self.plan.workload.namespace);
+        if let Some(read) = self.head_start.take_service(service)
+            && routing::set_selector_as_read(cluster, namespace, &read, key, from, to).await?
+        {
+            return Ok(());
+        }
+        let mode = RequestMode::Apply;
+        Ok(routing::set_selector(cluster, namespace, service, key, from, to, mode).await?)
+    }
+
     async fn replace_endpoint(
         &self,
         list: &AddressList,
@@ -854,8 +886,22 @@ impl<'a> LiveCluster<'a> {
         operation: &Operation,
     ) -> Result<String, SendError> {
         let command = self.command(&pod.name, container, operation).await?;
-        self.ensure_same_member(pod).await?;
-        self.exec_mutating(&command, None).await
+        self.exec_in_member(pod, &command, None).await
+    }
+
+    /// Like [`Self::exec_mutating`], unless the pod was recreated with other volumes.
+    async fn exec_in_member(
+        &self,
+        pod: &ObjectRef,
+        command: &ExecRequest<'_>,
+        line: Option<&str>,
+    ) -> Result<String, SendError> {
+        let shell = Script::of(&command.argv)
+            .and_then(|_| self.head_start.take_shell(pod, command.container));
+        if shell.is_none() {
+            self.ensure_same_member(pod).await?;
+        }
+        self.exec_mutating(command, line, shell).await
     }
 
     async fn run_in_poolers(&self, commands: &[Process]) -> Result<(), SendError> {
@@ -878,7 +924,7 @@ impl<'a> LiveCluster<'a> {
         let command = self
             .command(&pod.name, &process.container, &process.operation)
             .await?;
-        self.exec_mutating(&command, None).await?;
+        self.exec_mutating(&command, None, None).await?;
         Ok(())
     }
 
@@ -898,8 +944,7 @@ impl<'a> LiveCluster<'a> {
         }
 
         let command = self.command(&pod.name, container, &operation).await?;
-        self.ensure_same_member(pod).await?;
-        match self.exec_mutating(&command, None).await {
+        match self.exec_in_member(pod, &command, None).await {
             Err(SendError::Refused(why)) if Script::of(&command.argv).is_none() => {
                 Err(SendError::RetryLater(why))
             }
@@ -913,13 +958,14 @@ impl<'a> LiveCluster<'a> {
         &self,
         command: &ExecRequest<'_>,
         line: Option<&str>,
+        shell: Option<StandbyShell>,
     ) -> Result<String, SendError> {
         let limit = if engines::is_slow(command.name) {
             SLOW_COMMAND_TIMEOUT
         } else {
             COMMAND_TIMEOUT
         };
-        let outcome = self.cluster.exec_change(command, line, limit).await;
+        let outcome = self.cluster.exec_change(command, line, shell, limit).await;
         command_output(self.cluster, &command.pod, outcome)
     }
 
@@ -929,7 +975,28 @@ impl<'a> LiveCluster<'a> {
         let text = self
             .run(&from.pod, &from.container, &from.operation)
             .await?;
-        self.exec_mutating(into, Some(&text)).await.map(|_| ())
+        self.exec_mutating(into, Some(&text), None).await.map(drop)
+    }
+
+    /// Like [`Self::pipe`], between two pods of the plan.
+    async fn pipe_between(&self, from: &Process, into: &Process) -> Result<(), SendError> {
+        // The first command may stop the writes, which must not be in vain.
+        if !self.head_start.has_shell(&into.pod, &into.container) {
+            self.ensure_same_member(&into.pod).await?;
+        }
+        let reader = self
+            .command(&into.pod.name, &into.container, &into.operation)
+            .await?;
+        let text = match self.head_start.take_output(from) {
+            Some(text) => text,
+            None => {
+                self.run(&from.pod, &from.container, &from.operation)
+                    .await?
+            }
+        };
+        self.exec_in_member(&into.pod, &reader, Some(&text))
+            .await
+            .map(drop)
     }
 
     /// Starts a helper pod, and writes its input file. For a pod without an input, the effect is
@@ -1116,6 +1183,9 @@ impl<'a> LiveCluster<'a> {
         };
         let done = if stage == Stage::Copy {
             copy.copy_live().await
+        } else if stage == Stage::Measure {
+            let predicted = copy.measure().await;
+            predicted.map(|prediction| *self.measurement.borrow_mut() = Some(prediction))
         } else {
             copy.copy_final()
                 .await
@@ -1334,6 +1404,38 @@ impl ExecutionTarget for LiveCluster<'_> {
         Ok(None)
     }
 
+    async fn prepare_downtime(&self) {
+        // Writes are down already, and a member may not respond.
+        if self.plan.ends_outage() {
+            return;
+        }
+        let fetch = async |from: &Process| {
+            if let Ok(output) = self.run(&from.pod, &from.container, &from.operation).await {
+                self.head_start.keep_output(from, output);
+            }
+        };
+        let pods = RequiredReads {
+            pods: true,
+            ..RequiredReads::default()
+        };
+        let preparation = async {
+            // Before the shells exist, so that these commands take none of them.
+            join_all(head_start::constant_inputs(self.plan).map(fetch)).await;
+            let (snapshot, (), ()) = tokio::join!(
+                self.read(pods),
+                self.head_start.start_shells(self.cluster, self.plan),
+                self.head_start.read_services(self.cluster, self.plan)
+            );
+            // A probe that is sent in vain must be cheap: other engines start a VM for it.
+            let engine = engines::by_name(&self.plan.engine);
+            if engine.is_some_and(|engine| engine.promoter.is_some()) {
+                self.earlier.replace(snapshot.ok());
+            }
+        };
+        // The steps do without what is not ready by then.
+        let _ = tokio::time::timeout(HEAD_START_TIMEOUT, preparation).await;
+    }
+
     async fn send(&self, effect: &Effect) -> Result<(), SendError> {
         let started = Instant::now();
         let sent = self.apply(effect).await;
@@ -1357,6 +1459,10 @@ impl ExecutionTarget for LiveCluster<'_> {
 
     fn current_activity(&self) -> Option<(String, Option<Measure>)> {
         self.current_activity.borrow().clone()
+    }
+
+    fn take_measurement(&self) -> Option<Text> {
+        self.measurement.take()
     }
 
     fn warn(&self, warning: String) {

@@ -12,7 +12,10 @@
 //! ```
 //!
 //! After a resume, a long wait or a suspend, `requires` includes the invariants of the plan. In a
-//! batch, each of these actions is done for all steps before the next action starts.
+//! batch, each of these actions is done for several steps before the next action starts.
+//!
+//! Each round trip of a downtime prolongs it. So the target opens its connections before, and the
+//! entry `Done` of a step is written together with the `Began` of the next.
 //!
 //! The preflight is repeated before the first step that stops a member or pauses writes.
 //!
@@ -25,6 +28,7 @@
 
 pub(crate) mod effects;
 mod evictions;
+mod head_start;
 mod interrupt;
 mod kubectl;
 mod late_start;
@@ -128,6 +132,8 @@ pub async fn execute<T: ExecutionTarget, J: Journal>(
         target,
         journal,
         options,
+        unwritten: Vec::new(),
+        unreported: Vec::new(),
         wait_reason: Text::default(),
         last_attempt,
         roles_checked: last_attempt,
@@ -154,6 +160,12 @@ pub async fn execute<T: ExecutionTarget, J: Journal>(
             Some(batch) => batch.end() + 1,
             None => index + 1,
         };
+        if let Some(downtime) = approved.plan().downtime()
+            && (index..next).contains(downtime.start())
+            && run.progress(index) == Progress::Waiting
+        {
+            Box::pin(target.prepare_downtime()).await;
+        }
         execution.lost_before_step = target.time_lost();
         let outcome = match (batch, run.progress(index)) {
             (Some(batch), _) => execution.run_batch(batch).await.map(|()| Next::Following),
@@ -222,6 +234,9 @@ struct Execution<'e, T, J> {
     target: &'e T,
     journal: &'e mut J,
     options: &'e ExecutionOptions<'e>,
+    /// The entries of `current` that the journal still lacks, and the events since the first one.
+    unwritten: Vec<JournalEvent>,
+    unreported: Vec<Event>,
     /// Reported if the run is interrupted.
     wait_reason: Text,
     /// When the preconditions of the last attempt held; `None` in a run that was just resumed.
@@ -266,7 +281,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             self.down_since.get_or_insert_with(Stopwatch::start);
         }
         self.wait_reason = Text::default();
-        (self.options.report)(Event::Started { step: index });
+        self.report(Event::Started { step: index });
 
         if *progress == Progress::Waiting && preflight::checks_volume_users(self.plan, index) {
             Box::pin(self.check_volume_users(index)).await?;
@@ -282,28 +297,58 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         }
 
         self.wait_until(index, &step.ensures, None).await?;
-        self.write(index, vec![JournalEvent::Done { step: index }])
-            .await?;
-        (self.options.report)(Event::Done {
-            step: index,
-            took: started.elapsed(),
-        });
+        self.finish(index, started.elapsed()).await?;
+        if let Some(result) = self.target.take_measurement() {
+            self.report(Event::Measured {
+                step: index,
+                result,
+            });
+        }
         Ok(Next::Following)
     }
 
-    /// Executes a batch of steps: all `requires` before the first effect, all `ensures` after the
-    /// last one. If it is unknown whether one was applied, each step continues on its own.
+    /// Journals that a step is done. Inside a downtime, that entry goes with the next write: a run
+    /// that dies before is resumed like one that has died during the step.
+    async fn finish(&mut self, step: usize, took: Duration) -> Result<(), StopReason> {
+        self.note(JournalEvent::Done { step });
+        self.report(Event::Done { step, took });
+        let downtime = self.plan.downtime();
+        if downtime.is_some_and(|steps| steps.contains(&step) && steps.contains(&(step + 1))) {
+            return Ok(());
+        }
+        self.write(step, Vec::new()).await
+    }
+
+    /// Adds an entry to the run, for the next write of the journal.
+    fn note(&mut self, event: JournalEvent) {
+        self.current.borrow_mut().entries.push(JournalEntry {
+            at: self.plan.made_at,
+            author: String::new(),
+            event: event.clone(),
+        });
+        self.unwritten.push(event);
+    }
+
+    /// Reports an event once the journal has all earlier ones.
+    fn report(&mut self, event: Event) {
+        if self.unwritten.is_empty() {
+            (self.options.report)(event);
+        } else {
+            self.unreported.push(event);
+        }
+    }
+
+    /// Executes a batch of steps in two parts, of which the second begins with the promotion: the
+    /// `requires` of a part before its first effect, and all `ensures` after the last one. If it is
+    /// unknown whether one was applied, each step continues on its own.
     async fn run_batch(&mut self, batch: RangeInclusive<usize>) -> Result<(), StopReason> {
         let started = Instant::now();
         let first = *batch.start();
         let last = *batch.end();
         let plan = self.plan;
         let steps = |range: Range<usize>| plan.steps().take(range.end).skip(range.start);
-        let all = |checks: fn(&Step) -> &[Check]| {
-            steps(first..last + 1)
-                .flat_map(checks)
-                .cloned()
-                .collect::<Vec<_>>()
+        let all = |range, checks: fn(&Step) -> &[Check]| {
+            steps(range).flat_map(checks).cloned().collect::<Vec<_>>()
         };
 
         // The promotion is journaled only once the steps before it have succeeded: until then, an
@@ -319,20 +364,27 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             first
         };
 
-        let mut requires = all(|step| &step.requires);
+        // After a mere redirect, the preconditions of the promotion need not prolong the pause.
+        let follows_commands =
+            steps(first..promotion).any(|step| !step.effect.operations().is_empty());
+
         self.wait_reason = Text::default();
         for part in [first..promotion, promotion..last + 1] {
             if part.is_empty() {
                 continue;
             }
 
-            (self.options.report)(Event::Started { step: part.start });
+            self.report(Event::Started { step: part.start });
             let done = (first..part.start).map(|step| JournalEvent::Done { step });
             let events = done
                 .chain(part.clone().map(|step| JournalEvent::Began { step }))
                 .collect();
-            // The preconditions of all steps are checked once, before the first part.
-            let checks = mem::take(&mut requires);
+            let checked = match (part.start == first, follows_commands) {
+                (true, false) => first..last + 1,
+                (false, false) => 0..0,
+                (_, true) => part.clone(),
+            };
+            let checks = all(checked, |step| &step.requires);
             let prepared = self
                 .prepare_attempt(part.start, last, &checks, None, events)
                 .await;
@@ -385,7 +437,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             }
         }
 
-        self.wait_until(last, &all(|step| &step.ensures), None)
+        self.wait_until(last, &all(first..last + 1, |step| &step.ensures), None)
             .await?;
         let done = (promotion..=last).map(|step| JournalEvent::Done { step });
         self.write(last, done.collect()).await?;
@@ -474,7 +526,9 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             },
             StopReason::Journal { .. } => return stop,
         };
-        let Err(error) = self.journal.append(vec![event]).await else {
+        self.unwritten.push(event);
+        let Err(error) = self.journal.append(mem::take(&mut self.unwritten)).await else {
+            self.unreported.drain(..).for_each(self.options.report);
             return stop;
         };
 
@@ -493,19 +547,21 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
     }
 
     async fn write(&mut self, step: usize, events: Vec<JournalEvent>) -> Result<(), StopReason> {
-        for event in &events {
-            self.current.borrow_mut().entries.push(JournalEntry {
-                at: self.plan.made_at,
-                author: String::new(),
-                event: event.clone(),
-            });
+        for event in events {
+            self.note(event);
+        }
+        if self.unwritten.is_empty() {
+            return Ok(());
         }
 
         let wait = Wait::start(self.plan, step, "writing the journal");
         let target = self.target;
         let options = self.options;
-        let written = with_ticks(self.journal.append(events), || wait.tick(target, options)).await;
-        written.map_err(|why| StopReason::Journal { step, why })
+        let writing = self.journal.append(mem::take(&mut self.unwritten));
+        let written = with_ticks(writing, || wait.tick(target, options)).await;
+        written.map_err(|why| StopReason::Journal { step, why })?;
+        self.unreported.drain(..).for_each(options.report);
+        Ok(())
     }
 
     fn interrupted(&self, step: usize) -> StopReason {

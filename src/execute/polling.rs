@@ -313,16 +313,6 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             .is_some_and(|steps| steps.contains(&index))
     }
 
-    /// The limit of the downtime, if this step counts towards it. After the point of no return, an
-    /// undo could lose data.
-    pub(super) fn downtime_limit(&self, index: usize) -> Option<Duration> {
-        let point_of_no_return = self.plan.point_of_no_return()?;
-        if index <= self.plan.stop_step()? || index > point_of_no_return {
-            return None;
-        }
-        self.plan.max_downtime.map(Timeout::duration)
-    }
-
     pub(super) fn stop_if_timed_out(&self, wait: &Wait) -> Result<(), StopReason> {
         let step = wait.step;
         let why = wait.explained();
@@ -330,7 +320,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             .target
             .time_lost()
             .saturating_sub(self.lost_before_step);
-        let expired = if let Some(limit) = self.downtime_limit(step)
+        let expired = if let Some(limit) = self.plan.downtime_limit(step)
             && let Some(down_since) = self.down_since
             && down_since.elapsed() >= limit
         {
@@ -402,6 +392,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
     pub(super) async fn wait(&mut self, wait: &Wait, pause: Duration) -> Result<(), StopReason> {
         self.stop_if_timed_out(wait)?;
         let step = wait.step;
+        self.write(step, Vec::new()).await?;
         let why = match Box::pin(self.create_blocked_pod(step)).await? {
             Some(obstacle) => obstacle,
             None => wait.explained(),
@@ -490,10 +481,9 @@ impl Wait {
     pub(super) fn start(plan: &Plan, step: usize, why: &str) -> Self {
         // Writing the `Finished` event counts as part of the last step.
         let step = step.min(plan.step_count().saturating_sub(1));
-        let timeout = plan
-            .step(step)
-            .map(|step| step.timeout.duration())
-            .unwrap_or_default();
+        // `resume` may have raised the limit that the plan has given to the step.
+        let of_step = plan.step(step).map(|step| step.timeout.duration());
+        let timeout = of_step.max(plan.downtime_limit(step)).unwrap_or_default();
         Self {
             step,
             why: why.into(),

@@ -76,6 +76,10 @@ pub trait ExecutionTarget {
         Ok(None)
     }
 
+    /// Does ahead of time what would prolong the downtime of the plan. It changes nothing, and what
+    /// fails here is done when it is needed.
+    async fn prepare_downtime(&self) {}
+
     /// Sends an effect once.
     ///
     /// # Errors
@@ -88,6 +92,11 @@ pub trait ExecutionTarget {
     /// With the index of the effect that failed.
     async fn send_all(&self, effects: &[&Effect]) -> Result<(), (usize, SendError)> {
         send_sequentially(self, effects).await
+    }
+
+    /// What the last effect has measured, if the user must learn it before the next one.
+    fn take_measurement(&self) -> Option<Text> {
+        None
     }
 
     /// Keeps a warning for the end of the run.

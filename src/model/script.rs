@@ -26,6 +26,10 @@ with_timeout "$probe_seconds" sh -c 'eval "unset script; $script"' "$0"
 echo "$1$?"; echo "$1" >&2
 command -v sleep >/dev/null && probe_seconds=$(with_timeout "$3" next_line) || exit 0; done"#;
 
+/// Waits at most `$1` seconds for a first line. PostgreSQL may take another exit code for a crash.
+const WAITER: &str = r#"next_line() { read -r line; }
+line=$(with_timeout "$1" next_line) || exit 0"#;
+
 /// A script in a command: `sh -c TEXT kubectl-stateful ARGUMENT...`.
 ///
 /// Plans and probes have the whole command. The script and its arguments are sent on the standard
@@ -107,6 +111,15 @@ impl<'a> Script<'a> {
     /// The command that runs any script from its standard input.
     pub fn command() -> Vec<String> {
         Self::argv(&format!(r#"{LOADER}; eval "$script""#), &[])
+    }
+
+    /// Like [`Self::command`], but an empty line comes before the script. It ends after
+    /// `idle_seconds` without that.
+    pub fn waiting_command(idle_seconds: u64) -> Vec<String> {
+        Self::assemble(
+            &[Self::WITH_TIMEOUT, WAITER, LOADER, r#"eval "$script""#],
+            &[&idle_seconds.to_string()],
+        )
     }
 
     /// The start of a command that ends the rest of it after a timeout.

@@ -520,6 +520,8 @@ pub struct StorageClass {
     pub reclaim_policy: String,
     /// Whether its volumes can be expanded.
     pub expandable: bool,
+    /// Whether it has the parameter `shared: "yes"` of the drivers of `OpenEBS`.
+    pub is_shared: bool,
 }
 
 impl StorageClass {

@@ -89,6 +89,8 @@ pub enum PodIs {
     NotReplaceable,
     /// Replaced by a pod that is ready with the same PVCs.
     Replaced,
+    /// Replaced by a pod that has a node.
+    Rescheduled,
     /// With this value of a label; `None` if it must not have the label.
     Labelled { key: String, value: Option<String> },
     /// Replaced by a pod that is ready on another node, with its volumes attached there.

@@ -1,6 +1,7 @@
 //! What a plan states about the member that it stops and starts again.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -117,6 +118,14 @@ impl Plan {
     /// The number of the step that begins to stop its member.
     pub fn stop_step(&self) -> Option<usize> {
         self.first_step_of(DowntimeStage::Stop)
+    }
+
+    /// The limit of the downtime, if this step counts towards it. After the point of no return, an
+    /// undo could lose data.
+    pub fn downtime_limit(&self, index: usize) -> Option<Duration> {
+        let limit = self.max_downtime?;
+        let counts = self.stop_step()? < index && index <= self.point_of_no_return()?;
+        counts.then(|| limit.duration())
     }
 
     pub fn first_step_of(&self, stage: DowntimeStage) -> Option<usize> {

@@ -27,6 +27,8 @@ pub enum Event {
         /// The duration.
         took: Duration,
     },
+    /// A step has measured something that the plan could not know.
+    Measured { step: usize, result: Text },
     /// An error occurred, and the executor retries.
     Retrying {
         step: usize,

@@ -390,7 +390,7 @@ fn of_relocation(stage: Stage, relocation: &Relocation) -> Vec<Touch<'_>> {
         });
         if matches!(
             stage,
-            Stage::Prepare | Stage::Copy | Stage::Finish | Stage::Discard
+            Stage::Prepare | Stage::Copy | Stage::Measure | Stage::Finish | Stage::Discard
         ) {
             found.push(Touch::NewVolume(claim));
         }
@@ -402,17 +402,20 @@ fn of_relocation(stage: Stage, relocation: &Relocation) -> Vec<Touch<'_>> {
     match stage {
         Stage::Cordon => found.push(source(NodeUse::Change)),
         Stage::AllowReturn => found.push(source(NodeUse::Return)),
-        Stage::Prepare | Stage::Copy if !relocation.empty => {
+        Stage::Prepare | Stage::Copy | Stage::Measure if !relocation.empty => {
             found.extend([source(NodeUse::Change), target(NodeUse::Schedule)]);
         }
         // `Finish` is still listed when the member has left the source, but runs only while it is
         // held there.
-        Stage::Prepare | Stage::Copy | Stage::Finish => found.push(target(NodeUse::Schedule)),
+        Stage::Prepare | Stage::Copy | Stage::Measure | Stage::Finish => {
+            found.push(target(NodeUse::Schedule));
+        }
         Stage::Reserve if relocation.taints() => found.push(target(NodeUse::Reserve)),
         Stage::Reserve
         | Stage::Protect
         | Stage::Unprotect
         | Stage::Discard
+        | Stage::DeleteReader
         | Stage::Unreserve
         | Stage::Swap
         | Stage::SwapBack

@@ -78,7 +78,7 @@ pub use restart::{RestartKind, Revert, RollingRestart};
 pub use run::{JournalEntry, JournalEvent, Progress, ROLES_KNOWN_FOR, Run, RunStatus, Unreadable};
 pub use sequence::{Drain, MigrateOptions, Sequence};
 pub use step::{Reversal, Step, Timeout, Undo, When};
-pub use summary::{Comparison, Consequences, Summary};
+pub use summary::{Comparison, Consequences, Estimate, Summary};
 
 /// The version of the stored format. Journals of other versions are refused.
 pub const FORMAT: u32 = 6;

@@ -18,6 +18,8 @@ pub enum Strategy {
     Reattach,
     /// Copy all volumes
     Copy,
+    /// Copy all volumes while the member is down, for a driver that lets only one pod mount them
+    Offline,
     /// Start with empty volumes and resync from the other members, if the engine supports it
     Rebuild,
 }
@@ -56,8 +58,6 @@ pub struct Relocation {
     pub image: Option<String>,
     /// The PVCs whose volumes are copied, all of them together.
     pub claims: Vec<RelocatedClaim>,
-    /// The maximum downtime of the member, in seconds.
-    pub max_downtime_seconds: u64,
     /// The bandwidth limit in bytes per second; `None` for no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bytes_per_second: Option<u64>,
@@ -67,6 +67,9 @@ pub struct Relocation {
     /// others.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub empty: bool,
+    /// Whether all is copied while the member is down, because only one pod may mount a volume.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_offline: bool,
     /// Whether the new volumes may be usable on other nodes than the target.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_unpinned: bool,
@@ -180,6 +183,11 @@ impl Relocation {
         Some(NodeName(self.target.node.name.clone()))
     }
 
+    /// Whether a pod reads the old volumes in this stage.
+    pub fn has_reader(&self, stage: Stage) -> bool {
+        !self.empty && (!self.is_offline || stage == Stage::Finish)
+    }
+
     /// The name of the pod that reads the old volumes.
     pub fn reader_pod(&self) -> String {
         format!("kubectl-stateful-{}-source", self.member)
@@ -224,6 +232,8 @@ pub enum Stage {
     Discard,
     /// Copies the volumes repeatedly while the member runs, until few changes are left.
     Copy,
+    /// Times a pass like the final one. Fails if the member would be down for too long.
+    Measure,
     /// Cordons the source node, unless another user or controller has done so.
     Cordon,
 
@@ -232,6 +242,8 @@ pub enum Stage {
     AllowReturn,
     /// Copies the remaining changes and compares both sides.
     Finish,
+    /// Deletes the pod that reads the old volumes, so that the member can mount them again.
+    DeleteReader,
     /// Taints the target node, so that no other pod takes the place of the member, and deletes the
     /// pod and the PVCs that use the new volumes.
     Reserve,
@@ -275,6 +287,12 @@ impl Stage {
                     pluralize("it", "them")
                 )
             }
+            Self::Prepare if relocation.is_offline => {
+                format!(
+                    "create {} on {target}, and the pod that writes the copy",
+                    pluralize("a volume", "volumes")
+                )
+            }
             Self::Prepare => {
                 format!(
                     "create {} on {target}, and two pods that copy the data",
@@ -289,6 +307,11 @@ impl Stage {
                 format!("keep the old {volume}, no longer in use")
             }
             Self::Copy => format!("copy {names} to {target} while {member} runs"),
+            Self::Measure => "copy the changes, and predict the downtime".to_owned(),
+            Self::DeleteReader => format!("delete the pod that reads {names}"),
+            Self::Finish if relocation.is_offline => {
+                format!("copy {names} to {target}, and verify the copy")
+            }
             Self::Reserve if !relocation.taints() => format!("unmount the new {volume}"),
             Self::Unreserve => format!("remove the taint from node/{target}"),
             Self::Cordon => format!("cordon node/{source}"),
@@ -319,7 +342,7 @@ impl Stage {
 
     /// Whether it may be interrupted while it runs, and started again later: it only copies.
     pub fn is_interruptible(self) -> bool {
-        matches!(self, Self::Copy | Self::Finish)
+        matches!(self, Self::Copy | Self::Measure | Self::Finish)
     }
 
     /// All stages need the same permissions: each of them may lead to an undo, which must not fail

@@ -89,11 +89,12 @@ impl StorageChange {
 }
 
 /// How a member is stopped and its volumes are copied.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct CopyOptions {
-    /// The longest time from the eviction until the member is scheduled again, in seconds.
-    pub max_downtime_seconds: u64,
+    /// The longest time from the eviction until the member is scheduled again, in seconds;
+    /// `None` if the planner chooses.
+    pub max_downtime_seconds: Option<u64>,
     /// How long to retry an eviction that a PDB refuses.
     pub evict_timeout: Option<Timeout>,
     /// The image of the copy pods; `None` to use the member's image.
@@ -102,18 +103,6 @@ pub struct CopyOptions {
     pub bytes_per_second: Option<u64>,
     /// Whether to verify the whole copy while the member is down.
     pub verify_all: bool,
-}
-
-impl Default for CopyOptions {
-    fn default() -> Self {
-        Self {
-            max_downtime_seconds: 60,
-            evict_timeout: None,
-            image: None,
-            bytes_per_second: None,
-            verify_all: false,
-        }
-    }
 }
 
 /// Requests and limits of a container, as quantities by the name of the resource.

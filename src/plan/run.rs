@@ -438,7 +438,7 @@ impl Run {
         matches!(
             step.effect,
             Effect::Relocate {
-                stage: Stage::Copy,
+                stage: Stage::Measure,
                 ..
             }
         ) && !self.has_started_downtime()

@@ -22,9 +22,26 @@ pub struct Summary {
     /// The effect on clients.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub clients: String,
+    /// For a step that completes the prediction of the downtime.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub estimate: Option<Estimate>,
     /// An effect that concerns neither data nor clients.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub result: String,
+}
+
+/// The predicted parts of a downtime that do not depend on the work in between.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Estimate {
+    pub stop_seconds: u64,
+    /// From the creation of a pod until it is ready; `None` if no start was seen.
+    pub start_seconds: Option<u64>,
+}
+
+impl Estimate {
+    /// The time to replace the PVCs of a member.
+    pub const REBIND_SECONDS: u64 = 2;
 }
 
 /// The two volumes of an adoption, each with its name, its age and its data.
@@ -157,6 +174,13 @@ impl Plan {
                 summary.data = "no volume is deleted".into();
             } else {
                 summary.promise = "stays on its volumes".into();
+            }
+            if let Some(limit) = self.max_downtime {
+                let undone = format!(
+                    "undone if it is not scheduled within {} s",
+                    limit.duration().as_secs()
+                );
+                summary.clients = join([summary.clients.as_str(), undone.as_str()]);
             }
             if self.accepts(Rule::Primary) {
                 summary.clients = join(["writes fail", summary.clients.as_str()]);

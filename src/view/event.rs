@@ -40,6 +40,7 @@ pub fn line(event: &Event, plan: &Plan, numbered: bool, flags: &Flags) -> String
             let took = u64::try_from(took.as_millis()).unwrap_or(u64::MAX);
             format!("{}: done in {}", step(*at), phrase::delay(took))
         }
+        Event::Measured { result, .. } => result.render(flags),
         Event::Retrying { step: at, why } => {
             format!("{}: retrying: {}", step(*at), why.render(flags))
         }

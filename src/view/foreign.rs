@@ -99,6 +99,7 @@ fn reversal(effect: &Effect) -> String {
             stage,
             Stage::SwapBack
                 | Stage::Unreserve
+                | Stage::DeleteReader
                 | Stage::AllowReturn
                 | Stage::Discard
                 | Stage::Unprotect

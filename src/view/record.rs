@@ -42,6 +42,12 @@ pub enum Record {
         /// The progress of the step, if it can be measured.
         percent: Option<u64>,
     },
+    /// A step has measured something that the plan could not know.
+    Measured {
+        #[serde(flatten)]
+        step: Step,
+        result: String,
+    },
     /// An attempt has failed, and is repeated.
     Retrying {
         #[serde(flatten)]
@@ -219,6 +225,10 @@ impl Record {
                 timeout_seconds: seconds(timeout),
                 percent: progress
                     .map(|amount| (amount.done.saturating_mul(100) / amount.total.max(1)).min(100)),
+            },
+            Event::Measured { step, result } => Self::Measured {
+                step: describe(step),
+                result: result.render(flags),
             },
             Event::Retrying { step, why } => Self::Retrying {
                 step: describe(step),

@@ -381,6 +381,8 @@ pub(crate) struct StorageClass {
     metadata: Option<ObjectMeta>,
     #[prost(string, tag = "2")]
     provisioner: String,
+    #[prost(btree_map = "string, string", tag = "3")]
+    parameters: BTreeMap<String, String>,
     #[prost(string, tag = "4")]
     reclaim_policy: String,
     #[prost(bool, tag = "6")]
@@ -400,6 +402,10 @@ impl Object for StorageClass {
             waits_for_consumer: self.volume_binding_mode == "WaitForFirstConsumer",
             reclaim_policy: self.reclaim_policy,
             expandable: self.allow_volume_expansion,
+            is_shared: self
+                .parameters
+                .iter()
+                .any(|(key, value)| key.eq_ignore_ascii_case("shared") && value == "yes"),
         });
     }
 }

@@ -53,6 +53,7 @@ enum Command {
     Switchover(SwitchoverPath, Routing),
     Failover(Routing),
     Copy(&'static str),
+    OfflineCopy,
     Reattach,
     /// `cleanup` after this migration.
     Cleanup(&'static Self),
@@ -89,6 +90,11 @@ const SCENARIOS: &[(Command, Act, &[&str])] = &[
         Command::Copy("db-2"),
         Act::Cordon(2),
         &["primary with clients, replica, replica on node-3, cordon, retained PV"],
+    ),
+    (
+        Command::OfflineCopy,
+        Act::Wait,
+        &[MOVED, "cordon, retained PV"],
     ),
     (Command::Reattach, Act::Wait, &[MOVED, "cordon"]),
     (Command::Reattach, Act::PowerOff, &[MOVED, "taint"]),
@@ -157,6 +163,13 @@ fn plan(cluster: &FakeCluster, command: Command) -> Plan {
         Command::Switchover(path, _) => promote(path, None),
         Command::Failover(_) => promote(SwitchoverPath::Auto, Some(AcceptedLoss::Confirm)),
         Command::Copy(member) => planner::migrate(&situation, &member.into(), &migration, id, now),
+        Command::OfflineCopy => {
+            let offline = Migrate {
+                strategy: planner::Strategy::Offline,
+                ..migration
+            };
+            planner::migrate(&situation, &"db-0".into(), &offline, id, now)
+        }
         Command::Reattach => planner::migrate(&situation, &"db-0".into(), &migration, id, now),
         Command::Cleanup(_) => planner::cleanup(&situation, &planner::Cleanup::default(), id, now),
         Command::PipeToNewPod => promote(Safe, None).map(|plan| {
@@ -325,6 +338,7 @@ fn incomplete_undo(command: Command) -> Option<&'static str> {
         | Command::Switchover(..)
         | Command::Failover(_)
         | Command::Copy(_)
+        | Command::OfflineCopy
         | Command::Cleanup(_)
         | Command::PipeToNewPod => None,
     }

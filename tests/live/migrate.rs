@@ -555,3 +555,89 @@ fn a_primary_with_one_replica_switches_over_unless_commits_would_hang() {
         "with the override, it moves as the primary: {done}"
     ));
 }
+
+#[test]
+fn a_volume_that_only_one_pod_may_mount_is_copied_while_its_member_is_down() {
+    require_mover();
+    let namespace = Namespace::new("migrate-offline");
+    let manifest = workload("postgres")
+        .replace("replicas: 3", "replicas: 2")
+        .replace("[ReadWriteOnce]", "[ReadWriteOncePod]");
+    namespace.start(&manifest, "db", 2);
+    namespace.sql(
+        "db-0",
+        "CREATE TABLE kept AS SELECT generate_series(1, 1000)",
+    );
+    let has_rows = || {
+        namespace.until("db", "db-1 streams", |report| streams(row(report, "db-1")));
+        assert_eq!(
+            namespace.sql("db-1", "SELECT count(*) FROM kept").trim(),
+            "1000"
+        );
+    };
+    has_rows();
+    let place = || namespace.field("pod/db-1", "{.spec.nodeName}");
+    let source = Node::new(&place());
+    let _uncordoned = source.uncordoned_at_end();
+
+    let migrate = ["migrate", "db-1", "--yes"];
+    let copying = Running::begin_until(&namespace, &migrate, "and verify the copy: done");
+    copying.signal("-KILL");
+    copying.end();
+    namespace.changes(&["undo", "db", "--yes", "--take-over"]);
+    has_rows();
+    assert_eq!(place(), source.name);
+    proves("after an undo, the member mounts the volume that the reader has had");
+
+    let done = namespace.changes(&migrate);
+    print_screen(&done.combined());
+    has_rows();
+    assert_ne!(place(), source.name);
+    assert_no_leftovers(&namespace, &source.name);
+}
+
+#[test]
+fn an_only_member_moves_through_the_temporary_replica_that_its_plan_offers() {
+    let manifest = workload("postgres-bundled")
+        .replace("network", "local-path")
+        .replace("1Gi", "8Gi");
+    follow_offer(&Namespace::new("migrate-replica"), &manifest, "migrate");
+}
+
+#[test]
+fn an_only_member_with_a_start_script_moves_to_its_temporary_replica_by_exchange() {
+    let script = "        command: [sh, -c, 'exec docker-entrypoint.sh postgres']\n        env:";
+    let manifest = workload("postgres-bundled")
+        .replace("network", "local-path")
+        .replace("1Gi", "8Gi")
+        .replace("        env:", script);
+    follow_offer(&Namespace::new("migrate-exchange"), &manifest, "promote");
+}
+
+/// Types the commands of the note in the plan, of which the second must be `second`.
+fn follow_offer(namespace: &Namespace, manifest: &str, second: &str) {
+    require_mover();
+    namespace.start(manifest, "db", 1);
+    let sql = |statement: &str| {
+        let client = format!("PGPASSWORD=not-a-secret psql -U shop orders -Atc '{statement}'");
+        namespace.exec("db-0", &["sh", "-c", &client]).ok()
+    };
+    sql("CREATE TABLE kept AS SELECT generate_series(1, 1000)");
+    let place = || namespace.field("pod/db-0", "{.spec.nodeName}");
+    let source = Node::new(&place());
+    let _uncordoned = source.uncordoned_at_end();
+
+    let plan = namespace.changes(&["migrate", "db-0", "--dry-run"]);
+    let plan = plan.combined();
+    let offer = plan.lines().find(|line| line.contains("temporary replica"));
+    let commands = offer.expect("an offer").split('`').skip(1).step_by(2);
+    for (index, command) in commands.enumerate() {
+        let words = command.split_whitespace().skip(2);
+        let words: Vec<&str> = words.take_while(|word| *word != "-n").collect();
+        assert!(index != 1 || words[0] == second, "{plan}");
+        namespace.changes(&[&words[..], &["--yes"]].concat());
+    }
+    assert_ne!(place(), source.name);
+    assert_eq!(sql("SELECT count(*) FROM kept").trim(), "1000");
+    assert_eq!(namespace.field("sts/db", "{.spec.replicas}"), "1");
+}

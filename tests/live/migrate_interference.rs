@@ -19,15 +19,15 @@ const SEEDS: &str = "0..4";
 /// Parts of the progress messages, in their order.
 const MESSAGES: [&str; 10] = [
     "target is starting",
-    "3/11",
-    "5/11",
+    "3/12",
+    "6/12",
     "evict pod/web-0: done",
     "verify the copy: done",
-    "8/11",
+    "9/12",
     "new volumes: done",
-    "9/11",
+    "10/12",
     "web-0 is not scheduled on",
-    "10/11",
+    "11/12",
 ];
 
 /// Time for a member to start, if it can.

@@ -102,7 +102,7 @@ fn a_pod_waits_for_the_port_of_the_member(namespace: &Namespace) {
             "--allow",
             "unknown-role,downtime",
         ],
-        "3/11",
+        "3/12",
     );
     namespace.apply(&format!(
         "

@@ -296,3 +296,49 @@ fn the_documented_roles_are_sufficient_and_volume_attachments_must_be_readable(
          migration is refused",
     );
 }
+
+/// Each zone of the cluster has one node. The test plays the autoscaler: it moves another node into
+/// the zone.
+#[test]
+fn a_zonal_disk_waits_for_a_new_node_and_returns_if_none_comes() {
+    const ZONE: &str = "topology.kubernetes.io/zone";
+    let namespace = Namespace::new("zonal");
+    let manifest = workload("postgres").replace("local-path", "network-zonal");
+    namespace.start(&manifest.replace("replicas: 3", "replicas: 2"), "db", 2);
+    let until_streaming =
+        || namespace.until("db", "db-1 streams", |report| streams(row(report, "db-1")));
+    let report = until_streaming();
+    let source = Node::new(&node_of(&report, "db-1"));
+    let _uncordoned = source.uncordoned_at_end();
+
+    let undone = namespace.stateful(&["migrate", "db-1", "--max-downtime", "25s", "--yes"]);
+    print_screen(&undone.combined());
+    assert_eq!(undone.code, 5, "{undone:?}");
+    assert_eq!(node_of(&until_streaming(), "db-1"), source.name);
+    assert_eq!(source.field("{.spec.unschedulable}"), "");
+
+    let spare = ["node-1", "node-2", "node-3"]
+        .into_iter()
+        .find(|node| rows(&report).iter().all(|row| row["node"] != *node));
+    let spare = Node::new(spare.expect("a node without members"));
+    let zone_of = |node: &Node| node.field(&format!("{{.metadata.labels['{ZONE}']}}"));
+    let label = |zone: &str| {
+        let label = format!("{ZONE}={zone}");
+        run(
+            "kubectl",
+            &["label", "--overwrite", "node", &spare.name, &label],
+        )
+        .ok();
+    };
+    let own_zone = zone_of(&spare);
+    let mut waiting = Running::begin(&namespace, &["migrate", "db-1", "--yes"]);
+    waiting.wait_for_output("db-1 is not scheduled yet");
+    label(&zone_of(&source));
+    waiting.wait_for_output("wait for a new node that can run db-1: done");
+    let scheduled = namespace.field("pod/db-1", "{.spec.nodeName}");
+    // The driver knows the real zone of that node, and attaches nothing there.
+    label(&own_zone);
+    waiting.signal("-INT");
+    waiting.end();
+    assert_eq!(scheduled, spare.name);
+}

@@ -202,12 +202,12 @@ fn the_plan_estimates_the_pause_from_the_last_start() {
         "pods/db-0",
         json!({"metadata": metadata, "status": {"conditions": [ready]}}),
     );
-    for command in [
-        ["promote", "db-1", "--dry-run"],
-        ["restart", "db-0", "--dry-run"],
+    for (command, seconds) in [
+        (["promote", "db-1", "--dry-run"], 39),
+        (["restart", "db-0", "--dry-run"], 37),
     ] {
         let shown = scene.run(&command).expect_exit(0);
-        let estimate = "(34 s at its last start); up to 30 s less via service/db-rw";
-        assert!(shown.contains(estimate), "{shown:?}");
+        let estimate = format!("(about {seconds}s); up to 30 s less via service/db-rw");
+        assert!(shown.contains(&estimate), "{shown:?}");
     }
 }

@@ -92,6 +92,12 @@ pub(crate) struct Answer {
     stderr: String,
 }
 
+impl Answer {
+    fn is_success(&self) -> bool {
+        self.status["status"] == "Success"
+    }
+}
+
 /// Succeeds with this output.
 #[expect(
     clippy::unnecessary_wraps,
@@ -168,6 +174,7 @@ pub(crate) fn restore_command(argv: Vec<String>, stdin: String) -> (Vec<String>,
         return (argv, stdin);
     };
     let mut script = script
+        .trim_start()
         .strip_prefix("set --")
         .expect("the arguments of a script");
     let mut restored = ["sh", "-c", "", "kubectl-stateful"]
@@ -195,7 +202,7 @@ fn is_complete(stdin: &[u8]) -> bool {
 
 /// Adds the result that a script reports if its programs succeed (`src/engine/result.sh`).
 fn append_result(script: &str, answer: Answer) -> Answer {
-    if answer.status["status"] != "Success" || !script.contains("\nresult() {\n") {
+    if !answer.is_success() || !script.contains("\nresult() {\n") {
         return answer;
     }
     let value = answer.stdout.trim_end().replace('\n', " ");
@@ -223,11 +230,22 @@ async fn read_stdin(socket: &mut WebSocketStream<TokioIo<Upgraded>>) -> Option<V
     }
 }
 
-/// Reads the standard input of a command, calls `answer` with it, and sends the result.
-pub(crate) async fn respond(
+async fn has_next_line(socket: &mut WebSocketStream<TokioIo<Upgraded>>) -> bool {
+    while let Some(Ok(message)) = socket.next().await {
+        if let Message::Binary(bytes) = message {
+            return bytes.first() == Some(&STDIN);
+        }
+    }
+    false
+}
+
+/// Reads the standard input of a command, calls `run` with it, and sends the result. With a
+/// `delimiter`, the command is a shell that repeats its script for each further line.
+pub(crate) async fn respond<F: Future<Output = Option<Answer>>>(
     upgrade: OnUpgrade,
     has_stdin: bool,
-    answer: impl FnOnce(String) -> Option<Answer>,
+    delimiter: Option<String>,
+    run: impl Fn(String) -> F,
 ) {
     // The program may have been killed.
     let Ok(connection) = upgrade.await else {
@@ -240,12 +258,31 @@ pub(crate) async fn respond(
     } else {
         Some(Vec::new())
     };
-    let Some(stdin) = stdin else { return };
-    let stdin = String::from_utf8_lossy(&stdin);
-    let Some(answer) = answer(stdin.clone().into_owned()) else {
+    // A shell that has waited for a script in vain runs nothing.
+    let Some(stdin) = stdin.filter(|stdin| !has_stdin || !stdin.is_empty()) else {
         return;
     };
-    let answer = append_result(&stdin, answer);
+    let stdin = String::from_utf8_lossy(&stdin);
+    let answer = loop {
+        let Some(answer) = run(stdin.clone().into_owned()).await else {
+            return;
+        };
+        let answer = append_result(&stdin, answer);
+        let Some(delimiter) = delimiter.as_ref().filter(|_| answer.is_success()) else {
+            break answer;
+        };
+        for (channel, text) in [
+            (STDOUT, format!("{}{delimiter}0\n", answer.stdout)),
+            (STDERR, format!("{}{delimiter}\n", answer.stderr)),
+        ] {
+            // The next read notices a closed connection.
+            let message = [&[channel], text.as_bytes()].concat();
+            let _ = socket.send(Message::binary(message)).await;
+        }
+        if !has_next_line(&mut socket).await {
+            return;
+        }
+    };
     for (channel, text) in [
         (STDOUT, answer.stdout),
         (STDERR, answer.stderr),

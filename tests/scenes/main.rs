@@ -38,6 +38,7 @@ mod cluster;
 mod controllers;
 mod discovery;
 mod disks;
+mod distance;
 mod exec;
 mod fault;
 mod fixes;

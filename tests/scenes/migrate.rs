@@ -615,7 +615,7 @@ fn new_volume_survives_its_pvc_until_the_member_is_ready() {
         cluster.all("configmaps").iter().any(|journal| {
             journal["data"]["entries"]
                 .to_string()
-                .contains(r#"began\":{\"step\":9}"#)
+                .contains(r#"began\":{\"step\":10}"#)
         })
     });
     let new = volume(&scene);
@@ -692,7 +692,7 @@ fn resume_copies_the_changes_of_a_running_member_before_it_is_evicted() {
         cluster.find("nodes/node-1").unwrap()["spec"]["unschedulable"] == true
     });
     let output = scene.run(&RESUME).expect_exit(0);
-    assert!(output.contains("while db-0 runs: done"), "{output:?}");
+    assert!(output.contains("predict the downtime: done"), "{output:?}");
     assert_runs_on(&scene, "node-4", &output);
 }
 
@@ -743,4 +743,63 @@ fn resume_migrates_if_the_member_has_started_on_the_target_since_an_interrupted_
     scene.cluster(Cluster::write);
     let output = scene.run(&RESUME).expect_exit(0);
     assert_runs_on(&scene, "node-4", &output);
+}
+
+#[test]
+fn a_downtime_that_would_exceed_its_limit_is_accepted_without_another_copy() {
+    let scene = scene();
+    let pod = scene.object(POD)["metadata"]["uid"].clone();
+    let stopped = scene
+        .run(&[&MIGRATE[..], &["--max-downtime", "3s"]].concat())
+        .expect_exit(5);
+    assert_eq!(scene.object(POD)["metadata"]["uid"], pod, "{stopped:?}");
+    assert!(stopped.contains("would be down for about"), "{stopped:?}");
+
+    let printed = stopped
+        .stderr
+        .split('`')
+        .find(|part| part.contains("resume db --max-"));
+    let words = printed.unwrap().split_whitespace().skip(2);
+    let words = words.take_while(|word| *word != "-n");
+    let accept: Vec<&str> = words.chain(["--yes"]).collect();
+    let resumed = scene.run(&accept).expect_exit(0);
+    assert!(
+        resumed.contains("db-0 will be down for about"),
+        "{resumed:?}"
+    );
+    assert!(!resumed.contains("while db-0 runs: done"), "{resumed:?}");
+    assert_runs_on(&scene, "node-4", &resumed);
+}
+
+fn with_exclusive_volume() -> Scene {
+    let scene = scene();
+    let modes = json!({"spec": {"accessModes": ["ReadWriteOncePod"]}});
+    scene.patch("persistentvolumeclaims/data-db-0", modes);
+    scene
+}
+
+const READER: &str = "pods/kubectl-stateful-db-0-source";
+
+#[test]
+fn a_volume_that_only_one_pod_may_mount_is_read_only_while_the_member_is_down() {
+    let scene = with_exclusive_volume();
+    scene.interfere_when(
+        |cluster| cluster.find(READER).is_some() && cluster.mounted_volumes().is_some(),
+        |_| panic!("the reader exists beside the member"),
+    );
+    let output = scene.run(&MIGRATE).expect_exit(0);
+    assert!(output.contains("is ReadWriteOncePod"), "{output:?}");
+    assert_runs_on(&scene, "node-4", &output);
+}
+
+#[test]
+fn the_undo_of_an_offline_copy_frees_the_volume_before_the_member_starts() {
+    let scene = with_exclusive_volume();
+    scene.kill_when(&MIGRATE, |cluster| cluster.disks.final_passes > 0);
+    scene.interfere_when(
+        |cluster| cluster.find(READER).is_some() && !is_held(cluster),
+        |_| panic!("the member is released beside the reader"),
+    );
+    let output = scene.run(&UNDO).expect_exit(0);
+    assert_runs_on(&scene, "node-1", &output);
 }

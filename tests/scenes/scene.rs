@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, mpsc};
 use serde_json::{Value, json};
 
 use super::cluster::Cluster;
+use super::distance::Distance;
 use super::exec::{Answer, Call};
 use super::fault::{Fault, PlannedFault};
 use super::fixes::{self, Attempt};
@@ -55,6 +56,7 @@ impl Scene {
             is_frozen: false,
             slow_pods: BTreeMap::new(),
             slow_commands: Vec::new(),
+            distance: None,
             token: None,
         }));
         let server = Server::start(&state, 0);
@@ -361,6 +363,20 @@ impl Scene {
             "the state was not reached: {output:?}"
         );
         self.state().kill_when = None;
+    }
+
+    /// Runs the program from a request that has the text `first` to one that has `last`, and
+    /// returns the requests of each round trip.
+    pub(crate) fn round_trips(
+        &self,
+        args: &[&str],
+        [first, last]: [&'static str; 2],
+    ) -> Vec<Vec<String>> {
+        self.state().distance = Some(Distance::from(first));
+        let trips = || self.state().distance.as_ref()?.trips_until(last);
+        let running = self.start(args);
+        running.wait_until("the end of the pause", |_| trips().is_some());
+        trips().unwrap()
     }
 
     /// Copies the cluster, for a program on another machine.

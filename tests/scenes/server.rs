@@ -21,6 +21,7 @@ use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 
 use super::cluster::{ApiError, Cluster};
 use super::discovery;
+use super::distance::{Distance, travel};
 use super::exec::{Answer, Call, PROTOCOL, prints, respond, restore_command, unreachable};
 use super::fault::{FaultResponse, Interference, KillCondition, PlannedFault};
 use super::request::{ApiRequest, Permission, Target};
@@ -52,6 +53,8 @@ pub(crate) struct ServerState {
     pub(crate) slow_pods: BTreeMap<String, Duration>,
     /// When each command in a slow pod has begun.
     pub(crate) slow_commands: Vec<(String, Instant)>,
+    /// Set if round trips are counted. Shells then repeat their probes, as real ones do.
+    pub(crate) distance: Option<Distance>,
     /// The only token that is accepted, if one is required.
     pub(crate) token: Option<String>,
 }
@@ -141,6 +144,9 @@ async fn answer(
     while state.lock().unwrap().is_frozen {
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
+    if !request.is_dry_run() {
+        travel(&state, format!("{} {}", request.method, request.path)).await;
+    }
     if let Some(pod) = request.path.strip_suffix("/exec") {
         let pod = pod.rsplit('/').next().unwrap_or_default();
         let delay = state.lock().unwrap().slow_pods.get(pod).copied();
@@ -176,8 +182,24 @@ async fn answer(
     };
     if let (Ok(_), Some(upgrade), Some(key)) = (&result, upgrade, key) {
         let has_stdin = request.parameter("stdin") == Some("true");
-        let run = move |stdin| state.lock().unwrap().run(&request, stdin);
-        tokio::spawn(respond(upgrade, has_stdin, run));
+        let started_in = state.lock().unwrap().pod_uid(&request);
+        let repeats = state.lock().unwrap().distance.is_some();
+        let mut words = request.parameters("command").into_iter();
+        let delimiter = words.find(|word| repeats && word.starts_with("end-"));
+        let run = move |stdin: String| {
+            let (state, request) = (Arc::clone(&state), request.clone());
+            let started_in = started_in.clone();
+            async move {
+                travel(&state, stdin.clone()).await;
+                let mut state = state.lock().unwrap();
+                // A shell may wait for its script, and ends with its pod.
+                if state.pod_uid(&request) != started_in {
+                    return Some(unreachable("container not found"));
+                }
+                state.run(&request, stdin)
+            }
+        };
+        tokio::spawn(respond(upgrade, has_stdin, delimiter, run));
         return Ok(switching_protocols(&key));
     }
     Ok(reply(&result.into()))
@@ -309,6 +331,13 @@ impl ServerState {
         required
             .into_iter()
             .find(|permission| self.forbidden.contains(&permission.to_string()))
+    }
+
+    /// The uid of the pod in which a command is started.
+    fn pod_uid(&self, request: &ApiRequest) -> Option<Value> {
+        let name = request.path.rsplit('/').nth(1)?;
+        let pod = self.cluster.find(&format!("pods/{name}"))?;
+        Some(pod["metadata"]["uid"].clone())
     }
 
     /// Runs a command; `None` if the test does not expect it.

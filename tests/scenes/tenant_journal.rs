@@ -146,7 +146,7 @@ fn a_volume_of_another_namespace_is_refused_also_if_it_cannot_be_read_or_its_ste
     let done = [json!({"done": {"step": 0}})];
     for (stage, events) in [
         ("swapBack", &[][..]),
-        ("copy", &done[..]),
+        ("measure", &done[..]),
         ("finish", &done[..]),
     ] {
         let scene = two_databases();

@@ -3,11 +3,14 @@
 
 mod passwords;
 mod shell;
+mod standby;
 mod timeouts;
 
 use std::cell::Cell;
 use std::time::Duration;
 
+use futures_util::FutureExt;
+use futures_util::future::LocalBoxFuture;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Status;
 use kube::Api;
@@ -18,6 +21,7 @@ use tokio::time::Instant;
 
 pub(super) use passwords::SharedPasswords;
 pub(super) use shell::IdleShells;
+pub(crate) use standby::{StandbyShell, StandbyShells};
 pub(crate) use timeouts::RecentTimeouts;
 
 use super::{Cluster, ClusterError, Stopwatch, Traffic};
@@ -222,18 +226,23 @@ impl Cluster {
     }
 
     /// Runs a command that changes something, and returns its result. `line` is what it reads from
-    /// its standard input, if anything.
+    /// its standard input, if anything. `shell` must have been taken just now.
     pub(crate) async fn exec_change(
         &self,
         command: &ExecRequest<'_>,
         line: Option<&str>,
+        shell: Option<StandbyShell>,
         timeout: Duration,
     ) -> Outcome {
         let text = line
             .map(|line| format!("{}\n", line.trim_end_matches('\n')))
             .unwrap_or_default();
         let run = async {
-            let running = self.start(command, None, line.is_some()).await?;
+            let running =
+                match shell.and_then(|shell| self.start_in(shell, command, line.is_some())) {
+                    Some(running) => running,
+                    None => self.start(command, None, line.is_some()).await?,
+                };
             running
                 .wait_with_output(async { Input::KeepOpen(text.as_bytes()) }, |_| ())
                 .await
@@ -332,7 +341,7 @@ impl Cluster {
         let process = self
             .attach(command, &argv, reads_stdin || script.is_some())
             .await?;
-        Ok(RunningCommand { process, script })
+        Ok(RunningCommand::new(process, script))
     }
 
     /// Starts `argv` in the container of a command.
@@ -383,10 +392,19 @@ fn seconds_in_container(timeout: Duration) -> u64 {
 /// A running command, and the script that it reads first.
 struct RunningCommand {
     process: AttachedProcess,
+    exit_code: LocalBoxFuture<'static, Result<i32, ExecError>>,
     script: Option<String>,
 }
 
 impl RunningCommand {
+    fn new(mut process: AttachedProcess, script: Option<String>) -> Self {
+        Self {
+            exit_code: exit_code(process.take_status()).boxed_local(),
+            process,
+            script,
+        }
+    }
+
     /// Sends the input, passes each line of the standard output to `on_line`, and waits for the end
     /// of the command.
     async fn wait_with_output(
@@ -396,9 +414,10 @@ impl RunningCommand {
     ) -> Result<Answer, ExecError> {
         let Self {
             mut process,
+            exit_code,
             script,
         } = self;
-        let (status, stdin) = (process.take_status(), process.stdin());
+        let stdin = process.stdin();
         let (running, mut ended) = watch::channel(());
         let write = async {
             let mut stdin = stdin?;
@@ -421,7 +440,7 @@ impl RunningCommand {
             let _running = running;
             // At the same time: a full buffer blocks the others, and no stream ends if the
             // connection is lost.
-            tokio::try_join!(exit_code(status), stdout, stderr)
+            tokio::try_join!(exit_code, stdout, stderr)
         };
         let (_open, result) = tokio::join!(write, finish);
         result.map(|(exit_code, stdout, stderr)| Answer::Ended {
@@ -435,9 +454,10 @@ impl RunningCommand {
     async fn lines(self, text: &[u8], mut on_line: impl FnMut(&str)) -> Result<i32, ExecError> {
         let Self {
             mut process,
+            exit_code,
             script: _,
         } = self;
-        let (status, stdin) = (process.take_status(), process.stdin());
+        let stdin = process.stdin();
         let (running, mut ended) = watch::channel(());
         let write = async {
             let mut stdin = stdin?;
@@ -468,7 +488,7 @@ impl RunningCommand {
         };
         let finish = async {
             let _running = running;
-            tokio::try_join!(exit_code(status), read_stdout, read(stderr, |_| ()))
+            tokio::try_join!(exit_code, read_stdout, read(stderr, |_| ()))
         };
         tokio::join!(write, finish)
             .1

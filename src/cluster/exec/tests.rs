@@ -204,7 +204,7 @@ async fn a_command_that_is_not_started_or_loses_its_connection_ends_at_once() {
         let command = ExecRequest::probe(&namespace, &pod, &probe);
         let (_open, outcome) = tokio::join!(
             serve,
-            cluster.exec_change(&command, None, Duration::from_secs(20))
+            cluster.exec_change(&command, None, None, Duration::from_secs(20))
         );
         assert!(format!("{outcome:?}").contains(expected), "{outcome:?}");
     }

@@ -49,6 +49,7 @@ use crate::plan::{
 use crate::ui::{Progress, Written};
 use crate::view::{Screen, json, plan};
 use crate::{phrase, planner};
+pub(super) use recovery::Choices;
 
 /// The most reasons in one sentence. A forged journal can cause any number of them.
 const MAX_REASONS: usize = 5;
@@ -422,6 +423,7 @@ impl Change<'_> {
                 Event::Started { .. }
                 | Event::Waiting { .. }
                 | Event::Done { .. }
+                | Event::Measured { .. }
                 | Event::Retrying { .. } => {}
             }
             self.report(&event, approved.plan(), &progress.borrow(), &last_reported);

@@ -16,8 +16,8 @@ use crate::model::{Objection, Overrides, PodName, Rule, Snapshot, WayOut};
 use crate::phrase::{Text, kubectl, text};
 use crate::plan::{
     Confirmation, Consent, DowntimeStage, Drain, Effect, Goal, JournalEvent, OUTDATED_DATA_LOSS,
-    OnFailure, OnInterruption, Plan, Progress, RequiredReads, Resized, Run, Stage, VolumeChoice,
-    WorkloadRef,
+    OnFailure, OnInterruption, Plan, Progress, RequiredReads, Resized, Run, Stage, Timeout,
+    VolumeChoice, WorkloadRef,
 };
 use crate::planner::{self, InEffect};
 use crate::view::{Screen, foreign, plan};
@@ -25,20 +25,38 @@ use crate::view::{Screen, foreign, plan};
 /// Names a member that accepts writes, or may, instead of the given primary.
 type FindWriter = fn(&Plan, &Snapshot, &PodName) -> Option<String>;
 
+/// What the flags of `resume` change in a stored plan.
+#[derive(Clone, Copy, Default)]
+pub(in crate::commands) struct Choices {
+    pub(in crate::commands) volume: Option<VolumeChoice>,
+    pub(in crate::commands) max_downtime: Option<Timeout>,
+}
+
 impl Change<'_> {
     /// Continues an interrupted run.
     pub(in crate::commands) async fn resume(
         &self,
         run: &Run,
         overrides: &Overrides,
-        volume: Option<VolumeChoice>,
+        choices: Choices,
         journals: &Journals<'_>,
         interrupt: &Interrupt,
     ) -> Result<(), Failure> {
+        let Choices {
+            volume,
+            max_downtime,
+        } = choices;
         let ui = &self.context.ui;
         let footprint = run.footprint();
         let mut plan = run.plan.clone();
         plan.volume = volume.or(plan.volume);
+        if let Some(limit) = max_downtime {
+            if plan.stage(Stage::Finish).is_none() {
+                let message = "--max-downtime applies only to a migration that copies volumes";
+                return Err(Failure::new(FailureKind::Usage, message));
+            }
+            plan.max_downtime = Some(limit);
+        }
         plan.probe_timeout = self.probe_timeout.or(plan.probe_timeout);
         let scope = accept(
             overrides,

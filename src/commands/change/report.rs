@@ -141,7 +141,9 @@ impl Change<'_> {
             }
             Event::Started { .. } if is_brief => {}
             Event::Waiting { since, .. } if is_brief && *since < BRIEF_WAIT => {}
-            Event::Started { .. } | Event::Retrying { .. } => self.context.ui.status(&line),
+            Event::Started { .. } | Event::Measured { .. } | Event::Retrying { .. } => {
+                self.context.ui.status(&line);
+            }
             Event::Waiting {
                 step,
                 why,

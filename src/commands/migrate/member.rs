@@ -41,7 +41,7 @@ impl Member<'_> {
         let mut plan = planner::migrate(&situation, self.pod, self.request, run_id(now), now)
             .map_err(|refusal| refusal.with_untested_engine(&situation, self.change.unverified))
             .map_err(|refusal| self.change.refusal_failure(&refusal))?;
-        if let Some((_, relocation)) = plan.stage(Stage::Copy) {
+        if let Some((_, relocation)) = plan.stage(Stage::Finish) {
             ensure_movers_installed(relocation)?;
             self.ensure_shell(&situation, relocation).await?;
             self.ensure_data_fits(&situation, &plan.workload, relocation)

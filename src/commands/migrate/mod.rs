@@ -56,7 +56,7 @@ pub struct Args {
     #[arg(
         long,
         value_enum,
-        value_name = "auto|reattach|copy|rebuild",
+        value_name = "auto|reattach|copy|offline|rebuild",
         default_value = "auto"
     )]
     strategy: Strategy,
@@ -71,10 +71,11 @@ pub struct Args {
 /// The flags for copying volumes.
 #[derive(Clone, Debug, clap::Args)]
 pub(super) struct CopyArgs {
-    /// Maximum time from the eviction until a member with copied volumes is scheduled on its new
-    /// node; a migration that would take longer is not started, or is undone
-    #[arg(long, value_name = "TIME", default_value = "60s", value_parser = parse_duration)]
-    max_downtime: Duration,
+    /// Maximum time from the eviction until the member is scheduled on its new node; a migration
+    /// that would take longer is not started, or is undone [default: 60s for a copy; none if
+    /// clients do not need the member, and it can catch up]
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    max_downtime: Option<Duration>,
     /// How long to retry an eviction that a PodDisruptionBudget refuses [default: the pod's grace
     /// period plus 1m]
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
@@ -99,7 +100,7 @@ pub(super) struct CopyArgs {
 impl CopyArgs {
     pub(super) fn options(&self) -> CopyOptions {
         CopyOptions {
-            max_downtime_seconds: self.max_downtime.as_secs().max(1),
+            max_downtime_seconds: self.max_downtime.map(|limit| limit.as_secs().max(1)),
             evict_timeout: self.evict_timeout.map(to_timeout),
             image: self.helper_image.clone(),
             bytes_per_second: self.bwlimit.map(|size| size.0),

@@ -104,6 +104,7 @@ pub(super) const MYSQL: Engine = Engine {
     operations: Operations {
         pipes: operations::PIPES,
         cleanups: operations::CLEANUPS,
+        constants: &[operations::CREDENTIALS],
         ..operations::OPERATIONS
     },
     copies: Copies {

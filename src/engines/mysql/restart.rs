@@ -32,7 +32,8 @@ pub(super) fn maintenance(answers: &ProbeAnswers<'_>, stop: &StopRequest<'_>) ->
     if let Some(member) = request.own_server(probed.pod)
         && !stop.is_failover
     {
-        planned.before.extend(preconditions::flush(&member, server));
+        planned.flush = preconditions::flush(&member, server);
+        planned.before.extend(planned.flush.clone());
     }
     planned
 }

@@ -177,6 +177,16 @@ pub(super) fn maintenance(answers: &ProbeAnswers<'_>, stop: &StopRequest<'_>) ->
         maintenance
             .before
             .extend(modules::before_stop(&member, server));
+
+        // In an exchange, the candidate saves a snapshot even without save points.
+        let is_exchange = stop.returns == Returns::Exchanged;
+        let bytes = server.memory_used.unwrap_or_default();
+        if server.has_save_points || (is_exchange && !server.has_aof) {
+            maintenance.saved_bytes = bytes;
+        }
+        if server.persists == Known::Value(true) || is_exchange {
+            maintenance.loaded_bytes = bytes;
+        }
     }
 
     let former = if stop.returns.has_own_data() {
@@ -216,9 +226,8 @@ fn keep_data(probed_pods: &ProbedPods<'_>, stop: &StopRequest<'_>) -> Option<Mai
             maintenance.early.push(spare);
         }
         // The shutdown saves again, but it is killed at the end of the grace period.
-        maintenance
-            .before
-            .push(write_snapshot(&member, Need::Required));
+        maintenance.flush = Some(write_snapshot(&member, Need::Required));
+        maintenance.before.extend(maintenance.flush.clone());
         server.has_config
     } else if change == ModeChange::NoSign {
         server.has_save_points

@@ -211,6 +211,32 @@ fn a_repeated_script_runs_once_for_each_request_and_its_shell_ends_when_idle() {
     }
 }
 
+#[test]
+fn a_waiting_shell_runs_one_script_with_its_input_or_ends_when_idle() {
+    let argv = Script::argv(r#"read -r line; printf %s "$1 $line"; exit 3"#, &["it's"]);
+    let request = format!("\n{}here\n", Script::of(&argv).unwrap().input(true));
+    let cases = [(request.as_str(), "it's here", 3), ("", "", 0)];
+    for (shell, (input, expected, code)) in iproduct!(shells(), cases) {
+        let idle_seconds = if input.is_empty() { 1 } else { 60 };
+        let mut process = Command::new(shell[0])
+            .args(&shell[1..])
+            .args(&Script::waiting_command(idle_seconds)[1..])
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn()
+            .unwrap();
+        let mut stays_open = process.stdin.take().unwrap();
+        stays_open.write_all(input.as_bytes()).unwrap();
+        let output = process.wait_with_output().unwrap();
+        let printed = String::from_utf8_lossy(&output.stdout);
+        assert_eq!(
+            (printed.as_ref(), output.status.code()),
+            (expected, Some(code)),
+            "{shell:?}"
+        );
+    }
+}
+
 /// Process 1 of a container is its server, which reaps no orphans: like `sleep` here.
 #[cfg(target_os = "linux")]
 #[test]

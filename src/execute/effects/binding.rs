@@ -217,8 +217,7 @@ impl<'a> Bindings<'a> {
         }
 
         let bound = poll(CONTROLLER_TIME, async || {
-            let claim = self.claims().get(claim.name()).await?;
-            let volume = self.volumes().get(volume.name()).await?;
+            let (claim, volume) = self.read_pair(claim.name(), volume.name()).await?;
             Ok(are_bound(&volume, &claim).then_some(claim))
         });
         if bound.await?.is_some() {
@@ -231,6 +230,11 @@ impl<'a> Bindings<'a> {
         )))
     }
 
+    async fn read_pair(&self, claim: &str, volume: &str) -> Result<(Pvc, Pv), ClusterError> {
+        let (claims, volumes) = (self.claims(), self.volumes());
+        tokio::try_join!(claims.get(claim), volumes.get(volume))
+    }
+
     pub(super) async fn wake_controller(&self, claim: &Pvc) -> Result<(), ClusterError> {
         self.claims()
             .annotate(claim, json!({RETRY_ANNOTATION: claim.version()}))
@@ -238,10 +242,10 @@ impl<'a> Bindings<'a> {
     }
 
     /// Removes all that is temporary from a bound PVC and its PV, and restores the reclaim policy.
-    pub(super) async fn settle(&self, name: &str) -> Result<(), ClusterError> {
-        let claim = self.claims().get(name).await?;
-        let volume = self.volumes().get(claim.volume_name()).await?;
-        if claim.is_terminating() || volume.claim_uid() != claim.uid() {
+    pub(super) async fn settle(&self, name: &str, volume: &str) -> Result<(), ClusterError> {
+        let (claim, volume) = self.read_pair(name, volume).await?;
+        let are_bound = claim.volume_name() == volume.name() && volume.claim_uid() == claim.uid();
+        if claim.is_terminating() || !are_bound {
             return Err(ClusterError::Outdated(format!("pvc/{name} has changed")));
         }
 
@@ -262,9 +266,30 @@ impl<'a> Bindings<'a> {
         Ok(())
     }
 
-    /// Changes a PV of the database, if it has not changed since it was read.
+    /// Changes a PV of the database, if it has not changed since it was read. Only its phase may
+    /// have followed a reservation, which is no reason to start the step again.
     pub(super) async fn patch_volume(&self, volume: &Pv, patch: Value) -> Result<Pv, ClusterError> {
-        self.ownership().volume(volume).await?.patch(patch).await
+        let send = async |read: &Pv| {
+            let ownership = self.ownership();
+            ownership.volume(read).await?.patch(patch.clone()).await
+        };
+        let conflict = match send(volume).await {
+            Err(conflict @ ClusterError::Outdated(_)) if volume.is_reserved() => conflict,
+            sent => return sent,
+        };
+        let current = self.volumes().get(volume.name()).await?;
+        let decisive = [
+            "/metadata/uid",
+            "/metadata/deletionTimestamp",
+            "/metadata/labels",
+            "/metadata/annotations",
+            "/spec",
+        ];
+        let is_same = |path: &&str| current.json().pointer(path) == volume.json().pointer(path);
+        if !decisive.iter().all(is_same) {
+            return Err(conflict);
+        }
+        send(&current).await
     }
 
     /// Creates a PVC for a PV of the database.

@@ -96,7 +96,7 @@ impl Fence<'_> {
                 self.require_unused(volume.claim_name()).await?;
             }
             complete!(self.bindings.bind(&volume, &claim));
-            self.bindings.settle(claim.name()).await?;
+            self.bindings.settle(claim.name(), volume.name()).await?;
         }
         Ok(StageProgress::Done)
     }

@@ -187,7 +187,9 @@ impl Replacement<'_> {
                 && !claim.is_terminating()
             {
                 complete!(self.bindings().bind(&assignment.volume, claim));
-                self.bindings().settle(claim.name()).await?;
+                self.bindings()
+                    .settle(claim.name(), assignment.volume.name())
+                    .await?;
             }
         }
         Ok(StageProgress::Done)
@@ -217,12 +219,17 @@ impl Replacement<'_> {
     async fn old_volumes(&self, assignments: &[Assignment]) -> Result<Vec<Pv>, ClusterError> {
         let mut volumes = Vec::new();
         for assignment in assignments {
-            if let Some(name) = assignment.wrong_volume()
-                && let Some(volume) = self.bindings().volumes().find(name).await?
-                && self.bindings().refers_to(&volume, assignment.name())
-            {
-                volumes.push(volume);
-            }
+            let Some(name) = assignment.wrong_volume() else {
+                continue;
+            };
+            let known = assignment.previous.clone().filter(|previous| {
+                previous.name() == name && self.bindings().refers_to(previous, assignment.name())
+            });
+            let volume = match known {
+                Some(previous) => Some(previous),
+                None => self.bindings().volumes().find(name).await?,
+            };
+            volumes.extend(volume.filter(|one| self.bindings().refers_to(one, assignment.name())));
         }
         Ok(volumes)
     }
@@ -559,13 +566,16 @@ pub(in crate::execute) async fn rebind(
     };
     let volumes = replacement.bindings().volumes();
     let mut assignments = Vec::new();
+    let mut pod = None;
     for planned in &rebinding.claims {
         let name = &planned.name;
         let (volume, previous) = tokio::try_join!(
             volumes.find_same(&planned.to.name, &planned.to.uid),
             volumes.find_same(&planned.from.name, &planned.from.uid)
         )?;
-        let claim = replacement.bindings().claims().find(name).await?;
+        let claims = replacement.bindings().claims();
+        let claim;
+        (claim, pod) = tokio::try_join!(claims.find(name), hold.pod())?;
 
         // Deleting its PVC is the usual repair of a replica. Its new volume has no promoted data.
         let has_other_volume = claim.as_ref().is_some_and(|claim| {
@@ -604,9 +614,7 @@ pub(in crate::execute) async fn rebind(
     if assignments.is_empty() {
         return Ok(StageProgress::Done);
     }
-    replacement
-        .advance(hold.pod().await?.as_ref(), assignments)
-        .await
+    replacement.advance(pod.as_ref(), assignments).await
 }
 
 /// Whether a pod keeps a PVC from being replaced, as long as its node is up.

@@ -8,7 +8,7 @@ use k8s_openapi::{Metadata, NamespaceResourceScope};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use crate::cluster::{Api, Cluster, ClusterError, RequestMode};
+use crate::cluster::{Api, Cluster, ClusterError, RequestMode, Stored};
 use crate::model::{
     AddressList, AddressListKind, Namespace, WRITES_ANNOTATION, in_same_statefulset,
 };
@@ -27,11 +27,7 @@ pub(in crate::execute) async fn set_selector(
 ) -> Result<(), ClusterError> {
     let services = cluster.namespaced::<Service>(namespace).with_mode(mode);
     let found = services.get_same(&service.name, &service.uid).await?;
-    let selected = found
-        .spec
-        .as_ref()
-        .and_then(|spec| spec.selector.as_ref()?.get(key))
-        .map(String::as_str);
+    let selected = selected_by(&found, key);
     if selected == Some(to) {
         return Ok(());
     }
@@ -49,11 +45,43 @@ pub(in crate::execute) async fn set_selector(
         ));
     }
 
-    let patch = json!({
+    let patch = selector_patch(key, to);
+    services.patch_unchanged(&found, patch).await.map(drop)
+}
+
+/// Like [`set_selector`] in one request, for a Service that was read earlier. `false` if that did
+/// not select `from`, or has changed since.
+pub(in crate::execute) async fn set_selector_as_read(
+    cluster: &Cluster,
+    namespace: &Namespace,
+    read: &Stored<Service>,
+    key: &str,
+    from: &str,
+    to: &str,
+) -> Result<bool, ClusterError> {
+    if selected_by(read, key) != Some(from) {
+        return Ok(false);
+    }
+    let services = cluster.namespaced::<Service>(namespace);
+    match services
+        .patch_unchanged(read, selector_patch(key, to))
+        .await
+    {
+        Err(ClusterError::Outdated(_)) => Ok(false),
+        patched => patched.map(|_| true),
+    }
+}
+
+fn selected_by<'s>(service: &'s Service, key: &str) -> Option<&'s str> {
+    let selector = service.spec.as_ref()?.selector.as_ref()?;
+    selector.get(key).map(String::as_str)
+}
+
+fn selector_patch(key: &str, to: &str) -> Value {
+    json!({
         "metadata": {"annotations": {WRITES_ANNOTATION: "true"}},
         "spec": {"selector": {key: to}},
-    });
-    services.patch_unchanged(&found, patch).await.map(drop)
+    })
 }
 
 /// Whether a Service has a selector that matches the pod of this name.

@@ -430,7 +430,8 @@ impl<'a> Needs<'a> {
         let member = relocation.member.as_str();
         match stage {
             Stage::Prepare => self.prepare(relocation),
-            Stage::Copy | Stage::Finish => {
+            Stage::DeleteReader => self.delete(Kind::Pod, &relocation.reader_pod()),
+            Stage::Copy | Stage::Measure | Stage::Finish => {
                 self.add(Need::Untestable("the connection between the copy pods"));
             }
             Stage::Cordon => {

@@ -22,44 +22,22 @@ use crate::planner::{START_SECONDS, Situation};
 /// With a shorter delay of the probe, the further steps would cost as much time as they save.
 const MIN_DELAY_SECONDS: u32 = 5;
 
-/// A pod that took longer has probably been ready before, or has waited for something else.
-const MAX_START_SECONDS: i64 = 600;
-
-/// Continues a sentence about a pause that lasts until the new pod of a member is ready. Empty if
-/// nothing is known about its length.
-pub(crate) fn estimate(situation: &Situation<'_>, member: &PodName) -> String {
-    let last_start = match last_start_seconds(situation, member) {
-        Some(seconds) => format!(" ({seconds} s at its last start)"),
-        None => String::new(),
-    };
-    if situation.is_primary(member)
-        && let Ok(route) = find(situation, member)
-    {
-        let replicas = if situation.is_alone() {
-            ""
-        } else {
-            " (replicas follow later)"
-        };
-        return format!(
-            "{last_start}; up to {} s less via {}{replicas}",
-            delay_seconds(situation, member),
-            route.service_names()
-        );
-    }
-    last_start
-}
-
-/// The time from the creation of the present pod until it was ready.
-fn last_start_seconds(situation: &Situation<'_>, member: &PodName) -> Option<i64> {
-    let pod = situation.pod(member)?;
-    if !pod.is_ready() || pod.container_states.iter().any(|state| state.restarts > 0) {
+/// Continues a sentence about the length of a pause, if some clients get an early route.
+pub(crate) fn saving(situation: &Situation<'_>, member: &PodName) -> Option<String> {
+    if !situation.is_primary(member) {
         return None;
     }
-    let ready = pod.conditions.iter().find(|found| found.kind == "Ready")?;
-    let seconds = ready.since?.duration_since(pod.meta.created?).as_secs();
-    (1..=MAX_START_SECONDS)
-        .contains(&seconds)
-        .then_some(seconds)
+    let route = find(situation, member).ok()?;
+    let replicas = if situation.is_alone() {
+        ""
+    } else {
+        " (replicas follow later)"
+    };
+    Some(format!(
+        "; up to {} s less via {}{replicas}",
+        delay_seconds(situation, member),
+        route.service_names()
+    ))
 }
 
 fn delay_seconds(situation: &Situation<'_>, member: &PodName) -> u32 {

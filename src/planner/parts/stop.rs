@@ -1,6 +1,7 @@
 //! Whether a member may stop: the reasons of the column SAFE, as far as they apply to what a
 //! command does with it.
 
+use super::downtime::estimate::{self, WhileDown};
 use super::fixed_primary::why_primary_stays;
 use crate::analyze::facts::{PodState, Row};
 use crate::engine::{self, FollowEmpty};
@@ -243,7 +244,16 @@ fn replicas_of_shard<'s>(situation: &'s Situation<'_>, replica: &PodName) -> Opt
 
 /// What clients notice while a member is down, if no other one can serve them.
 pub fn outage_note(situation: &Situation<'_>, member: &PodName) -> Option<String> {
-    let estimate = super::early_route::estimate(situation, member);
+    outage_with(situation, member, WhileDown::Nothing)
+}
+
+/// Like [`outage_note`], for a member that is down for more than its restart.
+pub(crate) fn outage_with(
+    situation: &Situation<'_>,
+    member: &PodName,
+    work: WhileDown,
+) -> Option<String> {
+    let estimate = estimate::describe(situation, member, work);
     if situation.is_alone() {
         return Some(format!(
             "{member} is the only member: the database is DOWN until its new pod is ready{estimate}"

@@ -238,7 +238,10 @@ impl Awaited {
         if matches!(stage, Stage::Swap | Stage::AwaitMember) {
             return vec![Self::Running(relocation.member.to_string())];
         }
-        if !matches!(stage, Stage::Prepare | Stage::Copy | Stage::Finish) {
+        if !matches!(
+            stage,
+            Stage::Prepare | Stage::Copy | Stage::Measure | Stage::Finish
+        ) {
             return Vec::new();
         }
         let mut nodes = Vec::from_iter(relocation.required_node());
@@ -247,7 +250,7 @@ impl Awaited {
         }
         let mut awaited: Vec<Self> = nodes.into_iter().map(Self::Node).collect();
         awaited.push(Self::Running(relocation.writer_pod()));
-        if !relocation.empty {
+        if relocation.has_reader(stage) {
             awaited.push(Self::Running(relocation.reader_pod()));
         }
         awaited
@@ -270,7 +273,10 @@ impl Awaited {
     /// [`PodIs::Stopped`] is not among these checks, because it judges the node itself.
     fn by_check(check: &Check, plan: &Plan, step: usize, snapshot: &Snapshot) -> Vec<Self> {
         match check {
-            Check::Pod(pod, PodIs::Deleted) => vec![Self::Stopped(pod.name.clone())],
+            // No node is known yet that could run the pod, so none of them is evidence.
+            Check::Pod(pod, PodIs::Deleted | PodIs::Rescheduled) => {
+                vec![Self::Stopped(pod.name.clone())]
+            }
             Check::Member(member, MemberIs::HeldDown) => vec![Self::Stopped(member.to_string())],
             Check::Pod(ObjectRef { name, .. }, PodIs::Replaced | PodIs::Reattached { .. })
             | Check::Helper(name, HelperIs::Successful) => vec![Self::Running(name.clone())],

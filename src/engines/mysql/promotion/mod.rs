@@ -12,8 +12,9 @@
 //!          other replicas replicate from it
 //! ```
 //!
-//! The fast path needs `super_read_only`, which stops all users and survives a restart. It
-//! redirects clients, fences and promotes without probes in between.
+//! The safe path probes the members between the fence and the promotion. The fast path needs
+//! `super_read_only`, which stops all users and survives a restart. It redirects clients, fences
+//! and promotes without a probe in between.
 //! <https://dev.mysql.com/doc/refman/8.0/en/server-system-variables.html#sysvar_super_read_only>
 //!
 //! Group Replication needs one command on the candidate. A primary that does not respond needs a
@@ -191,7 +192,6 @@ impl Switchover<'_> {
         };
         Promotion {
             summary: Summary::lossless("writes pause for about a second"),
-            fence: Vec::new(),
             promote: vec![
                 steps::fence_and_catch_up(self),
                 steps::demote(self),
@@ -214,18 +214,23 @@ impl Switchover<'_> {
         } else {
             0
         };
+
+        // One probe, right before the promotion, judges the results of all these steps.
+        let mut steps = vec![steps::fence(self), steps::catch_up(self)];
+        steps.extend(steps::enable_semi_sync(self, &self.request.candidate));
+        steps.push(steps::demote(self));
+        let mut promote = steps::promote(self);
+        let results = steps.iter().flat_map(|step| step.ensures.clone());
+        promote.requires.extend(results);
+        steps.push(promote);
+
         Promotion {
             summary: Summary::lossless(
                 "writes pause for a few seconds while the candidate applies the last transactions",
             ),
             notes: eligibility::notes(self),
             before: vec![steps::test_connection(self)],
-            fence: [steps::fence(self), steps::catch_up(self)]
-                .into_iter()
-                .chain(steps::enable_semi_sync(self, &self.request.candidate))
-                .chain([steps::demote(self)])
-                .collect(),
-            promote: vec![steps::promote(self)],
+            promote: steps,
             after,
             details: SwitchoverDetails {
                 path: Some(SwitchoverPath::Safe),

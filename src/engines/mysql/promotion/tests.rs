@@ -91,12 +91,8 @@ fn a_replica_is_promoted_after_the_old_primary_is_fenced_and_replicates_from_it(
     for folder in BOTH {
         let promotion = promotion(folder, "healthy");
         assert_eq!(objections(&promotion), [], "{folder}");
-        let parts = [
-            &promotion.before,
-            &promotion.fence,
-            &promotion.promote,
-            &promotion.after,
-        ];
+        let (fencing, promoting) = promotion.promote.split_at(3);
+        let parts = [&promotion.before, fencing, promoting, &promotion.after];
         let descriptions = parts.map(|steps| {
             steps
                 .iter()
@@ -123,16 +119,18 @@ fn a_replica_is_promoted_after_the_old_primary_is_fenced_and_replicates_from_it(
                 ]
             )
         );
-        assert!(matches!(
-            promotion.promote[0].undo,
-            Undo::PointOfNoReturn { .. }
-        ));
+        assert!(matches!(promoting[0].undo, Undo::PointOfNoReturn { .. }));
+        let required = promoting[0].requires.iter().map(ToString::to_string);
         assert_eq!(
-            promotion.promote[0].requires.len(),
-            2,
-            "the old primary must be read-only and fully replicated"
+            required.collect::<Vec<_>>(),
+            [
+                "db-0 is read-only for all users",
+                "db-1 has all transactions of db-0",
+                "db-0 is read-only",
+                "db-0 replicates from db-1"
+            ]
         );
-        assert!(promotion.fence.iter().all(|step| !step.undo.is_final()));
+        assert!(fencing.iter().all(|step| !step.undo.is_final()));
     }
 }
 
@@ -251,14 +249,14 @@ fn semi_synchronous_replication_stays_enabled_and_has_enough_replicas() {
     let semi_sync = promotion_of(&NAMES.iter().map(semi_sync_source).collect::<Vec<_>>());
     assert_eq!(objections(&semi_sync), []);
     let fence: Vec<String> = semi_sync
-        .fence
+        .promote
         .iter()
         .map(|step| step.effect.to_string())
         .collect();
     let demote = "make db-0 replicate from db-1, with rpl_semi_sync_slave_enabled = ON and \
                   rpl_semi_sync_master_enabled = OFF";
     assert_eq!(
-        fence[2..],
+        fence[2..4],
         [
             "enable semi-synchronous replication on db-1, as on the old primary",
             demote
@@ -272,7 +270,7 @@ fn semi_synchronous_replication_stays_enabled_and_has_enough_replicas() {
             .collect::<Vec<_>>()
     };
     assert_eq!(
-        ensured(&semi_sync.fence, 3),
+        ensured(&semi_sync.promote, 3),
         [
             "db-0 replicates from db-1",
             "db-0 acknowledges received transactions"
@@ -291,7 +289,10 @@ fn semi_synchronous_replication_stays_enabled_and_has_enough_replicas() {
     let undo_demote = "stop replication on db-0, with rpl_semi_sync_slave_enabled = OFF and \
                        rpl_semi_sync_master_enabled = ON";
     assert_eq!(
-        [reversal(&semi_sync.fence[2]), reversal(&semi_sync.fence[3])],
+        [
+            reversal(&semi_sync.promote[2]),
+            reversal(&semi_sync.promote[3])
+        ],
         ["disable semi-synchronous replication on db-1", undo_demote]
     );
     assert!(

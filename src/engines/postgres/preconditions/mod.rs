@@ -143,8 +143,13 @@ pub(in crate::engines) fn maintenance(
     if let Some(member) = request.own_server(probed.pod)
         && !stop.is_failover
     {
-        planned.before.extend(checkpoint(&member, server));
+        planned.flush = checkpoint(&member, server);
+        planned.before.extend(planned.flush.clone());
     }
+    let slot = server.settings.primary_slot_name.as_deref();
+    planned.may_fall_behind = server.in_recovery
+        && slot.is_none_or(str::is_empty)
+        && server.has_restore_command != Some(true);
     planned
 }
 

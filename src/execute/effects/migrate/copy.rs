@@ -1,12 +1,12 @@
-//! Copies volumes: installs the two movers, runs one pass after another, and decides when the rest
-//! is small enough.
+//! Copies volumes: installs the two movers, runs one pass after another, and predicts the downtime
+//! from the last one.
 
 use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use kubectl_stateful_mover::event::{Event, FaultKind, Outcome};
-use kubectl_stateful_mover::request::{Extent, ManifestRequest, PassKind, VERSION, WRITE_SECONDS};
+use kubectl_stateful_mover::request::{Extent, ManifestRequest, PassKind, VERSION};
 use tokio::time::Instant;
 
 use super::owners::take_ownership;
@@ -17,14 +17,23 @@ use crate::execute::SendError;
 use crate::execute::effects::mover::{Mover, Session, SessionError, Transfer};
 use crate::execute::effects::{network_policies, statefulset};
 use crate::model::{Measure, PodName};
-use crate::phrase::{list, text};
-use crate::plan::RelocatedClaim;
+use crate::phrase::{Text, bytes, duration, kubectl, list, text};
+use crate::plan::{Estimate, RelocatedClaim};
 
-/// Estimated downtime in addition to the last pass: stop, bind the new volumes, start.
-const FIXED_DOWNTIME: Duration = Duration::from_secs(10);
+/// After a shorter pass, the next one would find too few changes to be worth its time.
+const LONG_PASS: Duration = Duration::from_secs(30);
 
-/// A pass that takes more than this share of an earlier one counts as not shorter.
-const CONVERGENCE_RATIO: f64 = 0.9;
+/// A pass that takes more than this share of the previous one counts as not shorter.
+const CONVERGENCE_RATIO: f64 = 0.7;
+
+/// A measurement below this is not repeated: the stop and the start take as long.
+const SHORT_PASS: Duration = Duration::from_secs(3);
+
+/// The cost of one pass over all volumes.
+struct Pass {
+    took: Duration,
+    bytes_read: u64,
+}
 
 /// The copy of the volumes of one member.
 pub(in crate::execute) struct VolumeCopy<'a> {
@@ -36,85 +45,110 @@ pub(in crate::execute) struct VolumeCopy<'a> {
 }
 
 impl VolumeCopy<'_> {
-    /// Copies while the member is running, until the rest fits into the maximum downtime.
+    /// Copies while the member is running, as long as the passes are long and get shorter.
     ///
     /// # Errors
-    /// If copying fails, or the data changes faster than it is copied.
+    /// If copying fails.
     pub(in crate::execute) async fn copy_live(&self) -> Result<(), SendError> {
         self.install_movers().await?;
-
-        let max_downtime = Duration::from_secs(self.migration.relocation.max_downtime_seconds);
-        let mut durations: Vec<Duration> = Vec::new();
-        loop {
-            let started = Instant::now();
-            let pass = durations.len() + 1;
-            for relocated in &self.migration.relocation.claims {
-                // From the second pass on, the work is that of the final pass, so that its duration
-                // is known.
-                let verify = if pass > 1 {
-                    self.extent()
-                } else {
-                    Extent::Unverified
-                };
-                let description = &format!("pass {pass}");
-                let sent = self
-                    .run_session(
-                        relocated,
-                        Session {
-                            verify,
-                            description,
-                            ..Session::LIVE
-                        },
-                    )
-                    .await;
-                self.keep_copy_if_unreadable(relocated, sent).await?;
-
-                let session = Session {
-                    work: "verify",
-                    description: "verifying",
-                    verify,
-                    ..Session::LIVE
-                };
-                match self.run_session(relocated, session).await {
-                    // The next pass copies the differences.
-                    Ok(_) | Err(SessionError::Mover(FaultKind::Mismatch, _)) => {}
-                    Err(failed) => return Err(failed.into()),
-                }
+        let mut previous: Option<Duration> = None;
+        for number in 1_u32.. {
+            let description = format!("pass {number}");
+            let Pass { took, .. } = self.live_pass(&description, Extent::Unverified).await?;
+            let has_converged = previous.is_some_and(|last| took > last.mul_f64(CONVERGENCE_RATIO));
+            if took < LONG_PASS || has_converged {
+                break;
             }
+            previous = Some(took);
+        }
+        Ok(())
+    }
 
-            let took = started.elapsed();
-            durations.push(took);
-            // The first pass copies everything, so its duration predicts nothing.
-            if pass == 1 {
-                continue;
-            }
+    /// Times the work of the final pass after the server has flushed its memory, and returns the
+    /// prediction of the downtime.
+    ///
+    /// # Errors
+    /// If copying fails, or the downtime would exceed its limit. The copy is kept.
+    pub(in crate::execute) async fn measure(&self) -> Result<Text, SendError> {
+        self.install_movers().await?;
+        let mut pass = self.live_pass("measuring", self.extent()).await?;
+        // It has also sent the changes of a longer time than the final pass will. The next one
+        // reads the same files: the mover distrusts the times of recent writes.
+        if pass.took > SHORT_PASS {
+            pass = self.live_pass("measuring again", self.extent()).await?;
+        }
 
-            let predicted = took * 2 + FIXED_DOWNTIME;
-            if predicted <= max_downtime {
-                return Ok(());
-            }
+        let Migration { plan, workload, .. } = self.migration;
+        let estimate = plan.summary.estimate.unwrap_or_default();
+        let pass_seconds = pass.took.as_secs() + 1;
+        let until_scheduled = [
+            estimate.stop_seconds,
+            pass_seconds,
+            Estimate::REBIND_SECONDS,
+        ]
+        .into_iter()
+        .fold(0, u64::saturating_add);
+        let total = match estimate.start_seconds {
+            Some(start) => duration(until_scheduled.saturating_add(start)),
+            None => format!("{} and its start", duration(until_scheduled)),
+        };
+        let member = &self.migration.relocation.member;
+        let cause = format!(
+            "{} of them to read {} of changed files",
+            duration(pass_seconds),
+            bytes(pass.bytes_read)
+        );
 
-            // Files that were written shortly before the first pass are read again for a while,
-            // even if nothing changes.
-            let before_last_two: Duration = durations.iter().rev().skip(2).sum();
-            let is_settled =
-                before_last_two.as_secs() >= WRITE_SECONDS.into() || max_downtime <= FIXED_DOWNTIME;
-            if let [.., first, second, third] = durations.as_slice()
-                && is_settled
-                && third.as_secs_f64() > first.as_secs_f64() * CONVERGENCE_RATIO
-                && second.as_secs_f64() > first.as_secs_f64() * CONVERGENCE_RATIO
-            {
-                return Err(SendError::Refused(text!(
-                    "the volume changes as fast as it is copied: a pass takes {} s, so {} would be \
-                     down for about {} s, more than {} s (--max-downtime); it is still running and \
-                     was not interrupted",
-                    third.as_secs(),
-                    self.migration.relocation.member,
-                    predicted.as_secs(),
-                    max_downtime.as_secs()
-                )));
+        // The final pass also gets what the shutdown writes.
+        let with_margin = until_scheduled.saturating_add(pass_seconds / 2);
+        let Some(limit) = plan
+            .max_downtime
+            .filter(|limit| limit.duration().as_secs() < with_margin)
+        else {
+            return Ok(text!("{member} will be down for about {total}, {cause}"));
+        };
+        let minutes = until_scheduled.saturating_mul(2).div_ceil(60);
+        let accept = kubectl(
+            "stateful resume {} --max-downtime {} -n {}",
+            &[&workload.name, &format!("{minutes}m"), &workload.namespace],
+        );
+        Err(SendError::Refused(text!(
+            "{member} would be down for about {total}, {cause}: too long for --max-downtime ({}); \
+             it is still running and was not interrupted; {} accepts that, and uses the same copy",
+            duration(limit.duration().as_secs()),
+            accept
+        )))
+    }
+
+    /// Copies and verifies the changes of all volumes once.
+    async fn live_pass(&self, description: &str, verify: Extent) -> Result<Pass, SendError> {
+        let started = Instant::now();
+        let mut bytes_read = 0;
+        for relocated in &self.migration.relocation.claims {
+            let session = Session {
+                verify,
+                description,
+                ..Session::LIVE
+            };
+            let sent = self.run_session(relocated, session).await;
+            let outcome = self.keep_copy_if_unreadable(relocated, sent).await?;
+            bytes_read = outcome.bytes_read.saturating_add(bytes_read);
+
+            let session = Session {
+                work: "verify",
+                description: "verifying",
+                ..session
+            };
+            match self.run_session(relocated, session).await {
+                // The next pass copies the differences.
+                Ok(_) | Err(SessionError::Mover(FaultKind::Mismatch, _)) => {}
+                Err(failed) => return Err(failed.into()),
             }
         }
+        Ok(Pass {
+            took: started.elapsed(),
+            bytes_read,
+        })
     }
 
     /// Copies the remaining changes after the member has stopped, and verifies them.
@@ -207,9 +241,11 @@ impl VolumeCopy<'_> {
     }
 
     async fn install_movers(&self) -> Result<(), SendError> {
-        for side in [Side::Reader, Side::Writer] {
-            self.mover(side).install("--helper-image").await?;
-        }
+        let (reader, writer) = (self.mover(Side::Reader), self.mover(Side::Writer));
+        tokio::try_join!(
+            reader.install("--helper-image"),
+            writer.install("--helper-image")
+        )?;
         Ok(())
     }
 

@@ -116,13 +116,14 @@ impl Migration<'_> {
                 self.unprotect().await?;
                 complete!(self.keep_retained());
             }
-            Stage::Prepare | Stage::Copy => complete!(self.prepare()),
+            Stage::Prepare | Stage::Copy | Stage::Measure => complete!(self.prepare(stage)),
+            Stage::DeleteReader => self.force_delete_copy_pod(Side::Reader).await?,
             Stage::Discard => complete!(self.discard()),
             Stage::Cordon => self.cordon_source().await?,
             Stage::AllowReturn => complete!(self.allow_return()),
             Stage::Finish => {
                 complete!(self.delete_lost_copy_claims());
-                complete!(self.prepare());
+                complete!(self.prepare(stage));
             }
             Stage::Reserve => complete!(self.reserve()),
             Stage::Unreserve => {

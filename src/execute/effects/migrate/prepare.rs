@@ -14,7 +14,7 @@ use crate::execute::effects::pod_template::{self, Mesh, Origin};
 use crate::execute::effects::{StageProgress, labels, statefulset};
 use crate::model::{Answer, PodName, Probe, Script};
 use crate::phrase::{Quote, few, name_or_quote, text};
-use crate::plan::RelocatedClaim;
+use crate::plan::{RelocatedClaim, Stage};
 
 /// Timeout of a command that only reads.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(20);
@@ -42,7 +42,7 @@ fn lacks_shell(pod: &Stored<Pod>) -> bool {
 impl Migration<'_> {
     /// Creates the new volumes and the copy pods. Done when the pods run, and the new volumes are
     /// protected from deletion and have only data of this run.
-    pub(super) async fn prepare(&self) -> Result<StageProgress, ClusterError> {
+    pub(super) async fn prepare(&self, stage: Stage) -> Result<StageProgress, ClusterError> {
         let mut awaited = None;
         let mut unmountable = None;
         let mut old_claims = Vec::new();
@@ -65,12 +65,12 @@ impl Migration<'_> {
             )));
         }
 
-        // Without a copy, the pod on the target node only reserves capacity for the member, and
+        // Without a reader, the pod on the target node only reserves capacity for the member, and
         // proves that it can be scheduled there.
-        let sides = if self.relocation.empty {
-            &[Side::Writer][..]
+        let sides = if self.relocation.has_reader(stage) {
+            &[Side::Writer, Side::Reader][..]
         } else {
-            &[Side::Writer, Side::Reader]
+            &[Side::Writer]
         };
         for &side in sides {
             if let Some(why) = self.ensure_copy_pod(side).await? {

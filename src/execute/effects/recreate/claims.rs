@@ -162,7 +162,7 @@ impl Recreator<'_> {
             {
                 self.claims().delete(&from, old.uid()).await?;
             }
-            bindings.settle(&to).await?;
+            bindings.settle(&to, volume.name()).await?;
         }
         Ok(StageProgress::Done)
     }

@@ -5,6 +5,30 @@ use crate::model::{ClaimReference, Expansion, HELPER_LABEL, Objection, Rule, Vol
 use crate::phrase::{list, text};
 use crate::planner::Situation;
 
+/// The CSI drivers that refuse a second mount of a volume, unless its class calls it shared.
+/// <https://openebs.io/docs/user-guides/local-storage-user-guide/local-pv-lvm/lvm-configuration>
+const EXCLUSIVE_DRIVERS: [&str; 2] = ["local.csi.openebs.io", "zfs.csi.openebs.io"];
+
+/// Why no second pod can read a volume while its member runs.
+pub(super) fn why_exclusive(
+    situation: &Situation<'_>,
+    volume: &MemberVolume<'_>,
+) -> Option<String> {
+    let claim = volume.claim;
+    let name = &claim.meta.name;
+    let modes = &claim.access_modes;
+    if modes.iter().any(|mode| mode == "ReadWriteOncePod") {
+        return Some(format!("pvc/{name} is ReadWriteOncePod"));
+    }
+
+    let driver = volume.volume.driver()?;
+    let mut classes = situation.snapshot.classes.iter();
+    let is_shared =
+        classes.any(|class| Some(&class.meta.name) == claim.class.as_ref() && class.is_shared);
+    (EXCLUSIVE_DRIVERS.contains(&driver) && !is_shared)
+        .then(|| format!("{driver} lets only one pod mount pvc/{name}"))
+}
+
 /// Reasons not to migrate a PVC.
 pub(super) fn objections(
     situation: &Situation<'_>,
@@ -97,19 +121,6 @@ fn check_copyable(situation: &Situation<'_>, volume: &MemberVolume<'_>) -> Vec<O
             Rule::Unsupported
                 .permanent(format!("pvc/{name} is a block device"))
                 .requirement("only file systems can be copied"),
-        );
-    }
-
-    if claim
-        .access_modes
-        .iter()
-        .any(|mode| mode == "ReadWriteOncePod")
-    {
-        let rule = "a second pod must read the volume while the member runs";
-        objections.push(
-            Rule::Unsupported
-                .permanent(format!("pvc/{name} is ReadWriteOncePod"))
-                .requirement(rule),
         );
     }
 

@@ -1,6 +1,7 @@
 //! Plans a copy: first while the member runs, then the last changes while it is down. Then its PVCs
 //! are bound to the new volumes.
 
+use super::claims::why_exclusive;
 use super::rebuild::{is_redundant, source_claims};
 use super::{
     MemberVolumes, Migrate, MoveSteps, START_TIMEOUT, Strategy, downtime_phase, evict,
@@ -17,9 +18,13 @@ use crate::plan::{
     UndoRules,
 };
 use crate::planner::Situation;
+use crate::planner::commands::restart::storage::own_usage;
+use crate::planner::commands::scale::up::can_add_replica;
+use crate::planner::parts::downtime::estimate::WhileDown;
 use crate::planner::parts::downtime::{Downtime, Start, Work};
-use crate::planner::parts::hold;
-use crate::planner::parts::stop::outage_note;
+use crate::planner::parts::fixed_primary::check_other_primary;
+use crate::planner::parts::stop::outage_with;
+use crate::planner::parts::{clients, hold};
 
 /// Timeout of a stage that only sends API requests.
 pub(super) const API_STAGE_TIMEOUT: Timeout = Timeout::seconds(60);
@@ -30,32 +35,46 @@ pub(super) const PREPARE_TIMEOUT: Timeout = Timeout::seconds(600);
 /// Timeout of the copy while the member runs.
 const COPY_TIMEOUT: Timeout = Timeout::seconds(7 * 24 * 60 * 60);
 
+/// The limit of a downtime that clients notice, unless the user sets one.
+const DEFAULT_MAX_DOWNTIME: Timeout = Timeout::seconds(60);
+
+/// Up to this many bytes, reading all files takes no longer than a restart.
+const SMALL_VOLUME_BYTES: u64 = 1 << 30;
+
 /// Plans the migration of a member with at least one volume that is copied; the others are
-/// reattached.
+/// reattached. `may_last` means that nothing suffers from a long downtime.
 pub(super) fn plan_copy(
     situation: &Situation<'_>,
     member: &MemberVolumes<'_>,
     downtime: &Downtime<'_>,
     target: &Node,
     request: &Migrate,
+    may_last: bool,
 ) -> MoveSteps {
     let relocation = build_relocation(situation, member, target, request);
     let pod = &member.row.pod;
-    let outage = outage_note(situation, pod)
-        .unwrap_or_else(|| format!("only {pod} goes down, for the last copy and its restart"));
+    let (while_down, part) = if relocation.is_offline {
+        (WhileDown::WholeCopy, "whole")
+    } else {
+        (WhileDown::FinalPass, "last")
+    };
+    let summary = outage_with(situation, pod, while_down)
+        .unwrap_or_else(|| format!("only {pod} goes down, for the {part} copy and its restart"));
+
+    // A whole copy would exceed any default, and the plan announces it.
+    let default = (!may_last && !relocation.is_offline).then_some(DEFAULT_MAX_DOWNTIME);
+    let requested = request.copy.max_downtime_seconds.map(Timeout::seconds);
+    let limit = requested.or(default);
 
     MoveSteps {
         to: Some(target.name()),
-        summary: format!(
-            "{outage}; undone if it is not scheduled on {} within {} s",
-            target.meta.name, request.copy.max_downtime_seconds
-        ),
+        summary,
         retained_notes: retained_notes(situation, &relocation),
         notes: notes(situation, member, &relocation),
         confirmations: Vec::new(),
-        max_downtime: Some(Timeout::seconds(request.copy.max_downtime_seconds)),
+        max_downtime: limit,
         cordons: !relocation.is_in_place(),
-        work: work(situation, member, downtime, &relocation, request),
+        work: work(situation, member, downtime, &relocation, request, limit),
     }
 }
 
@@ -126,6 +145,9 @@ pub(super) fn build_relocation(
         }
     });
     let empty = request.strategy == Strategy::Rebuild;
+    let has_exclusive_volume = member
+        .copied()
+        .any(|volume| why_exclusive(situation, volume).is_some());
 
     // Replicas of other engines refuse to follow a primary that has started empty.
     let resyncs = empty
@@ -145,10 +167,10 @@ pub(super) fn build_relocation(
         container: situation.server_container().unwrap_or_default(),
         image: request.copy.image.clone(),
         claims: claims.collect(),
-        max_downtime_seconds: request.copy.max_downtime_seconds,
         bytes_per_second: request.copy.bytes_per_second,
         verify_all: request.copy.verify_all,
         empty,
+        is_offline: !empty && (request.strategy == Strategy::Offline || has_exclusive_volume),
         is_unpinned: member.is_unpinned(),
         is_on_network: member.is_unpinned() && member.stays_on_network(),
         may_have_diverged: empty && !is_redundant(situation, &member.row.pod),
@@ -177,6 +199,7 @@ fn work(
     downtime: &Downtime<'_>,
     relocation: &Relocation,
     request: &Migrate,
+    limit: Option<Timeout>,
 ) -> Work {
     let step = |stage, why: &str, timeout| {
         stage_step(
@@ -190,7 +213,7 @@ fn work(
     };
     let undone_by_discard = "the undo of an earlier step deletes the copy";
     let pod = &relocation.member;
-    let limit = Timeout::seconds(request.copy.max_downtime_seconds);
+    let swap_timeout = limit.unwrap_or(PREPARE_TIMEOUT);
 
     // Checked from the start, so that a long copy is not wasted on a run that a later step would
     // stop.
@@ -198,8 +221,13 @@ fn work(
     let rules = Phase::default().relying_on([replicas.clone()]);
 
     let mut copy = rules.with(create_volumes(relocation));
-    copy.steps
-        .push(step(Stage::Copy, undone_by_discard, COPY_TIMEOUT));
+    let mut once_flushed = Vec::new();
+    if !relocation.is_offline {
+        let [pass, measure] =
+            [Stage::Copy, Stage::Measure].map(|stage| step(stage, undone_by_discard, COPY_TIMEOUT));
+        copy.steps.push(pass);
+        once_flushed.push(rules.with([measure]));
+    }
 
     // Cordon only after the copy: a pod that restarts during the copy must be able to return to its
     // node.
@@ -239,12 +267,19 @@ fn work(
         Check::Member(pod.clone(), MemberIs::HeldDown),
         replicas.clone(),
     ];
-    let finish = step(Stage::Finish, undone_by_discard, limit);
+    let mut finish = step(
+        Stage::Finish,
+        undone_by_discard,
+        limit.unwrap_or(COPY_TIMEOUT),
+    );
+    if relocation.is_offline {
+        finish.undo = undo_by(Stage::DeleteReader, relocation);
+    }
     let reserve = stage_step(
         Stage::Reserve,
         relocation,
         undo_of_reserve(relocation),
-        limit,
+        swap_timeout,
     );
     let final_pass = [finish, reserve].map(|step| Step {
         requires: is_down.clone(),
@@ -262,7 +297,7 @@ fn work(
     ));
     let mut swap = stopped.with([Step {
         requires: vec![exists],
-        ..swap_step(situation, relocation, limit)
+        ..swap_step(situation, relocation, swap_timeout)
     }]);
     let finish = situation.cleanup_command();
     swap.undo.notes.push(text!(
@@ -280,6 +315,7 @@ fn work(
         rules,
         requires: Vec::new(),
         while_serving: vec![copy],
+        once_flushed,
         before_stop: vec![hold],
         may_stop: may_stop(situation, member, target, downtime.is_drained()),
         stop: vec![eviction],
@@ -494,8 +530,14 @@ fn notes(
     member: &MemberVolumes<'_>,
     relocation: &Relocation,
 ) -> Vec<Text> {
+    let exclusive = member
+        .copied()
+        .find_map(|volume| why_exclusive(situation, volume))
+        .map(|why| text!("nothing is copied while {} runs: {why}", relocation.member));
     reattach_notes(situation, member)
         .into_iter()
+        .chain(exclusive)
+        .chain(temporary_replica_note(situation, member, relocation))
         .chain(neighbour_notes(
             situation,
             member,
@@ -504,6 +546,54 @@ fn notes(
         .chain(stays_cordoned_note(member))
         .chain(restart_notes(situation, member))
         .collect()
+}
+
+/// Offers the only member of a large database a way whose pause does not grow with its data.
+fn temporary_replica_note(
+    situation: &Situation<'_>,
+    member: &MemberVolumes<'_>,
+    relocation: &Relocation,
+) -> Option<Text> {
+    let set = situation.workload;
+    let is_large = member.copied().any(|volume| {
+        let used = own_usage(situation, volume.claim).map(|usage| usage.used_bytes);
+        used.or(volume.claim.capacity_bytes) > Some(SMALL_VOLUME_BYTES)
+    });
+    let keeps_class = relocation.claims.iter().all(|claim| claim.new.is_none());
+    if !situation.is_alone() || !is_large || !keeps_class {
+        return None;
+    }
+
+    let pod = &relocation.member;
+    let replica = set.pod_name(set.first_ordinal + 1);
+    if !situation.topology.has_manual_roles() || !can_add_replica(situation, &replica) {
+        return None;
+    }
+
+    // `scale-up` may make a Service select one pod, which a switchover can then change.
+    let gets_route = !clients::keep_with_primary(situation, &replica)
+        .steps
+        .is_empty();
+    let is_exchange = check_other_primary(situation, pod, None)
+        .iter()
+        .any(|why| !gets_route || matches!(why.rule, Rule::RoleKept | Rule::RoleUndeclared));
+    let promote = situation.command("promote", "");
+    let moves = if !is_exchange {
+        let migrate = kubectl("stateful migrate {} -n {}", &[pod, situation.namespace()]);
+        text!("{}, {}", migrate, promote)
+    } else if situation.engine.copies.follow_empty == FollowEmpty::Primary {
+        // Such a server loads all its data in an exchange too.
+        return None;
+    } else {
+        // It gets the volume of the replica, and with that another node.
+        text!("{}", promote)
+    };
+    Some(text!(
+        "for a pause that does not grow with the data, use a temporary replica instead: {}, {}, {}",
+        situation.command("scale-up", " --by 1"),
+        moves,
+        situation.command("scale-down", " --by 1 --allow redundancy")
+    ))
 }
 
 /// Without a taint, the next steps of an undo revert all that [`Stage::Reserve`] does.

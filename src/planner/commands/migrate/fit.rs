@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{MemberVolume, MemberVolumes, target};
 use crate::analyze::volume_nodes_hint;
 use crate::model::{Claim, CsiDriver, Node, Objection, PodName, Rule};
-use crate::phrase::{Text, few, text};
+use crate::phrase::{Text, few, kubectl, text};
 use crate::planner::Situation;
 use crate::planner::parts::members::scheduling_conflicts;
 
@@ -42,11 +42,16 @@ pub(super) fn objections(
 ) -> Vec<Objection> {
     let candidates = candidates(situation, member);
     let Some(requested_node) = requested_node else {
-        return if candidates.is_empty() {
-            rejected_nodes(situation, member)
-        } else {
-            Vec::new()
-        };
+        if !candidates.is_empty() {
+            return Vec::new();
+        }
+        let mut rejected = rejected_nodes(situation, member);
+        if can_use_new_node(member)
+            && let Some(last) = rejected.pop()
+        {
+            rejected.push(last.fix(autoscaler_hint(situation, member)));
+        }
+        return rejected;
     };
     if is_source(member, requested_node) {
         return vec![target::already_on_node(member)];
@@ -74,6 +79,29 @@ pub(super) fn objections(
         );
     }
     objections
+}
+
+/// Whether a node that an autoscaler adds could mount the volumes, and the present one still works.
+pub(super) fn can_use_new_node(member: &MemberVolumes<'_>) -> bool {
+    member.node.is_ready() && member.reattaches_all() && member.stays_on_network()
+}
+
+/// An autoscaler adds a node only for a pending pod.
+/// <https://kubernetes.io/docs/concepts/cluster-administration/node-autoscaling/#provisioning>
+fn autoscaler_hint(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Text {
+    let pod = &member.row.pod;
+    let mut command = kubectl(
+        "stateful migrate {} --max-downtime 5m -n {}",
+        &[pod, situation.namespace()],
+    );
+    if member.node.unschedulable {
+        command = kubectl("uncordon {}", &[&member.node.meta.name]).and(command);
+    }
+    text!(
+        "add a node; or {} stops {pod} until an autoscaler has added one, and starts it again if \
+         none comes",
+        command
+    )
 }
 
 /// Lists why each other node cannot run the member, grouped by reason.

@@ -33,9 +33,11 @@ use crate::plan::{
     ObjectRef, OnFailure, Outage, Phase, Plan, Returns, RolesHave, RunId, SafeTo, Step,
     StoppedMember, Summary, Timeout, Undo, UndoRules, VolumeChange, When,
 };
+use crate::planner::parts::downtime::estimate::estimate;
 use crate::planner::parts::downtime::{self, Downtime, Work};
 use crate::planner::parts::draft::Draft;
 use crate::planner::parts::objections::node_off_unconfirmed;
+use crate::planner::parts::stop::outage_note;
 use crate::planner::{Refusal, START_TIMEOUT, Situation};
 pub(in crate::planner) use cleanup::check_node_stable;
 pub use cleanup::{Cleanup, cleanup, members_with_leftovers};
@@ -49,6 +51,7 @@ use volumes::{MemberVolume, MemberVolumes};
 
 /// A request for a migration.
 #[derive(Clone, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "independent circumstances")]
 pub struct Migrate {
     /// The target node (`--to`).
     pub to: Option<NodeName>,
@@ -65,6 +68,8 @@ pub struct Migrate {
     pub volume: Option<VolumeChange>,
     /// Whether the purpose is a new volume, so that the member stays on its node if it can.
     pub may_stay: bool,
+    /// Whether its node is cordoned before the run, so that the member could not return there.
+    pub is_cordoned_first: bool,
     /// How the volumes are copied.
     pub copy: CopyOptions,
 }
@@ -80,6 +85,7 @@ impl Default for Migrate {
             interactive: true,
             volume: None,
             may_stay: false,
+            is_cordoned_first: false,
             copy: CopyOptions::default(),
         }
     }
@@ -114,10 +120,15 @@ pub fn migrate(
     }
 
     let to = target::choose(situation, &member, request.to.as_ref()).map_err(refused)?;
-    let move_kind = MoveKind {
+    let mut move_kind = MoveKind {
         is_demoted_first: request.is_demoted_first,
         ..MoveKind::of(&member, is_rebuild)
     };
+    let downtime = Downtime::of(situation, stopped(situation, &member, move_kind));
+    let is_dispensable = downtime.may_last() && outage_note(situation, pod_name).is_none();
+    let node_wait = reattach::node_wait(situation, &member, request, is_dispensable);
+    move_kind.awaits_node = node_wait.is_some();
+
     let mut objections = objections::objections(situation, &member, to, move_kind);
     if !move_kind.node_off && !is_rebuild {
         objections.extend(downtime::objections(situation, pod_name));
@@ -129,7 +140,6 @@ pub fn migrate(
     }
 
     let mut accepted = request.overrides.accept(objections).map_err(refused)?;
-    let downtime = Downtime::of(situation, stopped(situation, &member, move_kind));
     let MoveSteps {
         to,
         summary,
@@ -154,14 +164,20 @@ pub fn migrate(
             )
         }
         Destination::Node(target) => {
-            copy::plan_copy(situation, &member, &downtime, target, request)
+            let may_last = is_dispensable && accepted.is_empty();
+            copy::plan_copy(situation, &member, &downtime, target, request, may_last)
         }
         Destination::SchedulerChoice(requested_node) if move_kind.node_off => {
             out_of_service::plan_out_of_service(situation, &member, requested_node, request)
         }
-        Destination::SchedulerChoice(requested_node) => {
-            reattach::plan_reattach(situation, &member, &downtime, requested_node, request)
-        }
+        Destination::SchedulerChoice(requested_node) => reattach::plan_reattach(
+            situation,
+            &member,
+            &downtime,
+            requested_node,
+            request,
+            node_wait,
+        ),
     };
     if let Some(off) = confirmations.first()
         && !request.interactive
@@ -184,8 +200,12 @@ pub fn migrate(
     }
 
     let notes = [retained_notes, notes].concat();
+    let is_measured = !work.once_flushed.is_empty();
     let plan = Plan {
-        summary: Summary::of_clients(summary),
+        summary: Summary {
+            estimate: is_measured.then(|| estimate(situation, pod_name, Returns::Unchanged)),
+            ..Summary::of_clients(summary)
+        },
         notes,
         cleanup_notes,
         confirmations,

@@ -4,13 +4,14 @@ use super::{Destination, MemberVolumes, claims, fit, rebuild, switchover, target
 use crate::analyze::facts::PodState;
 use crate::model::{Code, EphemeralKind, NodeName, Objection, Pdb, Pod, PodName, Rule};
 use crate::phrase::{kubectl, text};
-use crate::plan::{Goal, Plan, Stage};
+use crate::plan::{Check, Goal, Plan, PodIs, Stage};
 use crate::planner::Situation;
 use crate::planner::parts::objections::{check_autoscalers, check_not_deleting, check_rollout};
 use crate::planner::parts::stop::{Disruption, applies_once_prepared, may_stop};
 
 /// The properties of a migration that select its checks.
 #[derive(Clone, Copy)]
+#[expect(clippy::struct_excessive_bools, reason = "independent properties")]
 pub(super) struct MoveKind {
     /// The volumes are not moved: the member starts with empty ones, and resyncs.
     pub(super) is_rebuild: bool,
@@ -18,6 +19,8 @@ pub(super) struct MoveKind {
     pub(super) node_off: bool,
     /// See [`Migrate::is_demoted_first`](super::Migrate::is_demoted_first).
     pub(super) is_demoted_first: bool,
+    /// No node can run it yet: the plan waits for one.
+    pub(super) awaits_node: bool,
 }
 
 impl MoveKind {
@@ -26,6 +29,7 @@ impl MoveKind {
         Self {
             is_rebuild,
             is_demoted_first: false,
+            awaits_node: false,
             node_off: member.is_absent
                 || (!member.node.is_ready() && !is_rebuild && member.reattaches_all()),
         }
@@ -60,6 +64,7 @@ pub(super) fn objections(
 
     objections.extend(match to {
         Destination::Node(target) => target::objections(situation, member, target),
+        Destination::SchedulerChoice(_) if move_kind.awaits_node => Vec::new(),
         Destination::SchedulerChoice(requested_node) => {
             fit::objections(situation, member, requested_node)
         }
@@ -148,7 +153,12 @@ pub(in crate::planner) fn recheck(
         }
         (Ok(destination), _) => {
             let is_rebuild = matches!(plan.goal, Goal::Migrate { empty: true, .. });
-            let move_kind = MoveKind::of(&member, is_rebuild);
+            let mut awaited = plan.steps().flat_map(|step| &step.requires);
+            let move_kind = MoveKind {
+                awaits_node: awaited
+                    .any(|check| matches!(check, Check::Pod(_, PodIs::Rescheduled))),
+                ..MoveKind::of(&member, is_rebuild)
+            };
             let mut found = objections(situation, &member, destination, move_kind);
             if is_drained {
                 found.retain(|objection| applies_once_prepared(member.row, objection.rule));

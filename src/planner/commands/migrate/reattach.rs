@@ -2,27 +2,88 @@
 //! evicted, and the scheduler chooses another node.
 
 use super::{
-    MemberVolumes, Migrate, MoveSteps, cordon, evict, eviction_phase, fit, health, may_stop,
-    reattach_notes, restart_notes, stays_cordoned_note,
+    MemberVolumes, Migrate, MoveSteps, cordon, downtime_phase, evict, eviction_phase, fit, health,
+    may_stop, no_other_primary, reattach_notes, restart_notes, stays_cordoned_note,
 };
 use crate::model::Node;
-use crate::phrase::{Text, list};
-use crate::plan::{Check, Outage, Phase, PodIs, SetHas, Step, Timeout, Undo};
+use crate::phrase::{Text, duration, list, text};
+use crate::plan::{
+    Check, OnInterruption, Outage, Pause, Phase, PodIs, SetHas, Step, Timeout, Undo,
+};
+use crate::planner::parts::downtime::estimate::WhileDown;
 use crate::planner::parts::downtime::{Downtime, Start, Work};
 use crate::planner::parts::hold;
-use crate::planner::parts::stop::outage_note;
+use crate::planner::parts::stop::outage_with;
 use crate::planner::{START_SECONDS, Situation};
 
 /// Timeout for a driver to detach and attach volumes, in seconds.
 const ATTACH_SECONDS: u64 = 600;
 
-/// Builds the steps and notes of the plan.
+/// How long a member that clients do not need waits for a new node, unless the user sets a limit.
+const DEFAULT_NODE_WAIT: Timeout = Timeout::seconds(300);
+
+/// How long the member waits for a node from an autoscaler. `None` if it needs none, could not
+/// return to its own, or would keep clients waiting for a time that nobody has accepted.
+pub(super) fn node_wait(
+    situation: &Situation<'_>,
+    member: &MemberVolumes<'_>,
+    request: &Migrate,
+    is_dispensable: bool,
+) -> Option<Timeout> {
+    let can_return = !member.node.unschedulable
+        && !request.is_cordoned_first
+        && fit::rejection_reasons(situation, member, member.node).is_empty();
+    let needs_node = request.to.is_none() && fit::candidates(situation, member).is_empty();
+    if !needs_node || !can_return || !fit::can_use_new_node(member) {
+        return None;
+    }
+
+    // Otherwise the likely cure is one of the present nodes, and not a new one.
+    let mut others = situation
+        .snapshot
+        .nodes
+        .iter()
+        .filter(|node| node.meta.uid != member.node.meta.uid);
+    let mut volumes = member.reattached();
+    let is_alone_in_zone = volumes.any(|own| !own.volume.node_terms.is_empty())
+        && !others.any(|node| {
+            member
+                .reattached()
+                .all(|own| own.volume.is_accessible_from(node))
+        });
+    let requested = request.copy.max_downtime_seconds.map(Timeout::seconds);
+    requested.or((is_dispensable && is_alone_in_zone).then_some(DEFAULT_NODE_WAIT))
+}
+
+/// If this phase fails or is interrupted, the undo of the cordon lets the member return.
+fn await_node(situation: &Situation<'_>, member: &MemberVolumes<'_>, limit: Timeout) -> Phase {
+    let pod = &member.row.pod;
+    let description = format!("wait for a new node that can run {pod}");
+    let has_node = Check::Pod(member.pod.clone(), PodIs::Rescheduled);
+    let clients_wait = situation.is_alone() || no_other_primary(situation, member).is_some();
+    Phase {
+        pause: Some(if clients_wait {
+            Pause::Writes
+        } else {
+            Pause::Member
+        }),
+        on_interruption: OnInterruption::RollBack,
+        ..downtime_phase([Step {
+            // The rule for an interruption ends when the step begins.
+            requires: vec![has_node],
+            ..Step::wait(description, Vec::new(), limit)
+        }])
+    }
+}
+
+/// Builds the steps and notes of the plan. `node_wait` is the result of [`node_wait`].
 pub(super) fn plan_reattach(
     situation: &Situation<'_>,
     member: &MemberVolumes<'_>,
     downtime: &Downtime<'_>,
     requested_node: Option<&Node>,
     request: &Migrate,
+    node_wait: Option<Timeout>,
 ) -> MoveSteps {
     let source = &member.node.meta.name;
     let pod_name = &member.row.pod;
@@ -38,21 +99,34 @@ pub(super) fn plan_reattach(
     let mut start = start_reattached(situation, member, sole_candidate);
     start.rules.outage = Some(Outage::Down);
     start.has_rejoined = health::after_move(situation, member);
+    let waiting = node_wait.map(|limit| await_node(situation, member, limit));
+    let eviction = Phase {
+        pause: waiting.as_ref().and_then(|phase| phase.pause),
+        ..eviction_phase(situation, member, evict)
+    };
     let work = Work {
         before_stop: vec![Phase::of(cordon)],
         may_stop: may_stop(situation, member, to, downtime.is_drained()),
-        stop: vec![eviction_phase(situation, member, evict)],
+        stop: vec![eviction],
+        while_down: Vec::from_iter(waiting),
         start: Some(start),
         ..Work::default()
     };
 
     let mut notes = reattach_notes(situation, member);
-    notes.push(fit::scheduler_note(&candidates, pod_name));
+    notes.push(match node_wait {
+        Some(limit) => text!(
+            "no other node can run {pod_name} now: it is down until an autoscaler has added one, \
+             and returns to {source} if none comes within {}",
+            duration(limit.duration().as_secs())
+        ),
+        None => fit::scheduler_note(&candidates, pod_name),
+    });
     notes.extend(ignored_flags_note(request));
     notes.extend(stays_cordoned_note(member));
     notes.extend(restart_notes(situation, member));
 
-    let outage = outage_note(situation, pod_name).unwrap_or_else(|| {
+    let outage = outage_with(situation, pod_name, WhileDown::Reattachment).unwrap_or_else(|| {
         format!(
             "only {pod_name} goes down, for its restart and while its volumes are detached from \
              {source} and attached to the new node"

@@ -25,7 +25,7 @@ pub(super) fn objections(member: &MemberVolumes<'_>, strategy: Strategy) -> Vec<
             };
             member.copied().map(refuse).collect()
         }
-        Strategy::Copy | Strategy::Rebuild => {
+        Strategy::Copy | Strategy::Offline | Strategy::Rebuild => {
             let refuse = |member_volume: &MemberVolume<'_>| {
                 let reason = format!("{} is not pinned to a node", name(member_volume));
                 Rule::Unsupported

@@ -21,6 +21,7 @@ use crate::plan::{
 use crate::planner::parts::clients::{ClientRouting, endpoints_restored};
 use crate::planner::parts::configuration::Settings;
 use crate::planner::parts::consumers::{self, NextLog};
+use crate::planner::parts::downtime::estimate::{self, WhileDown};
 use crate::planner::parts::downtime::{self, Downtime, Start, Work};
 use crate::planner::parts::draft::Draft;
 use crate::planner::parts::fence::fence_step;
@@ -117,7 +118,7 @@ impl<'a> Exchange<'a> {
         plan.notes.extend(volumes.lasting_notes(situation));
         plan.way_back_notes
             .extend(details.way_back_note.as_ref().map(Text::from));
-        plan.summary.clients += &early_route::estimate(situation, from);
+        plan.summary.clients += &estimate::describe(situation, from, WhileDown::Exchange);
         plan.caveats
             .extend(consumers::caveats(situation, to, NextLog::Other));
 

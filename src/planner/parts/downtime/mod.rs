@@ -20,6 +20,7 @@
 //! [`Restart::maintenance`](crate::engine::Restart::maintenance). [`Downtime::plan`] puts both in
 //! this order, and records in the plan why a stage has no step.
 
+pub(crate) mod estimate;
 mod start;
 
 use std::collections::BTreeMap;
@@ -53,6 +54,8 @@ pub(crate) struct Work {
     pub(crate) requires: Vec<Check>,
     /// Long work beside the serving member, such as a copy. It would outdate the preparation.
     pub(crate) while_serving: Vec<Phase>,
+    /// Work that must find the files as a shutdown would leave them. The engine flushes before it.
+    pub(crate) once_flushed: Vec<Phase>,
     /// Short steps after the preparation, such as a cordon or a hold.
     pub(crate) before_stop: Vec<Phase>,
     /// The preconditions of the first step that clients notice.
@@ -187,6 +190,11 @@ impl<'s> Downtime<'s> {
         self.drain.is_ok()
     }
 
+    /// Whether the member is no primary, and can catch up after a downtime of any length.
+    pub(crate) fn may_last(&self) -> bool {
+        self.member.is_working && !self.member.is_primary && !self.maintenance.may_fall_behind
+    }
+
     /// Whether an undo has steps that need the member to run again.
     pub(crate) fn undo_needs_member(&self) -> bool {
         let Maintenance { early, before, .. } = &self.maintenance;
@@ -255,7 +263,12 @@ impl<'s> Downtime<'s> {
         stages.add(DowntimeStage::SaveSettings, [save], self.why_no_settings());
 
         stages.draft.require(work.requires);
-        self.prepare(&mut stages, &work.rules, work.while_serving);
+        self.prepare(
+            &mut stages,
+            &work.rules,
+            work.while_serving,
+            work.once_flushed,
+        );
         stages.draft.extend(work.before_stop);
 
         stages.draft.require(work.may_stop);
@@ -299,8 +312,19 @@ impl<'s> Downtime<'s> {
         }
     }
 
-    fn prepare(&self, stages: &mut Stages, rules: &Phase, while_serving: Vec<Phase>) {
-        let Maintenance { early, before, .. } = &self.maintenance;
+    fn prepare(
+        &self,
+        stages: &mut Stages,
+        rules: &Phase,
+        while_serving: Vec<Phase>,
+        once_flushed: Vec<Phase>,
+    ) {
+        let Maintenance {
+            early,
+            before,
+            flush,
+            ..
+        } = &self.maintenance;
         let phase = |steps: &[Step]| {
             let mut steps = steps.to_vec();
             // A member is rebuilt because it is damaged, and the others have its data.
@@ -331,6 +355,10 @@ impl<'s> Downtime<'s> {
 
         stages.push(DowntimeStage::Prepare, phase(early));
         stages.draft.extend(while_serving);
+        if !once_flushed.is_empty() {
+            stages.push(DowntimeStage::Prepare, phase(flush.as_slice()));
+            stages.draft.extend(once_flushed);
+        }
         stages.push(DowntimeStage::Prepare, rules.with(check_poolers));
         stages.push(DowntimeStage::Prepare, phase(before));
     }

@@ -17,6 +17,7 @@ pub(super) fn describe(ObjectRef { name, .. }: &ObjectRef, is: &PodIs) -> String
         PodIs::Kept => format!("pod/{name} is not deleted"),
         PodIs::Terminating => format!("pod/{name} is terminating"),
         PodIs::NotReplaceable => format!("pod/{name} is deleted, or a new one would differ"),
+        PodIs::Rescheduled => format!("a new pod of {name} is scheduled"),
         PodIs::Replaced => format!("a new pod of {name} is ready"),
         PodIs::Labelled {
             key,
@@ -46,7 +47,7 @@ pub(super) fn reads(is: &PodIs) -> RequiredReads {
     };
     match is {
         PodIs::Kept | PodIs::Terminating => pods,
-        PodIs::Deleted | PodIs::Stopped => RequiredReads {
+        PodIs::Deleted | PodIs::Stopped | PodIs::Rescheduled => RequiredReads {
             nodes: true,
             ..pods
         },
@@ -79,6 +80,10 @@ pub(super) fn judge(
         PodIs::Kept => is_kept(situation, pod),
         PodIs::Terminating => is_terminating(situation, pod),
         PodIs::NotReplaceable => has_nothing_to_replace(situation, pod),
+        PodIs::Rescheduled => match scheduled_successor(situation, pod) {
+            Ok(_) => Verdict::Passes,
+            Err(verdict) => verdict,
+        },
         PodIs::Replaced => is_replaced(situation, plan, pod),
         PodIs::Labelled { key, value } => {
             has_label(situation.member(plan, pod), pod, key, value.as_deref())
@@ -329,26 +334,10 @@ fn is_reattached(
     volumes: &[ObjectRef],
 ) -> Verdict {
     let snapshot = situation.snapshot;
-    if let Some(gap) = snapshot.gap(Resource::Pods) {
-        return Verdict::unknown(format!("pods are unknown ({})", gap.why));
-    }
-
     let name = &old_pod.name;
-    let Some(pod) = situation.pod(&PodName(name.clone())) else {
-        return Verdict::not_yet(format!("{name} is not created yet"));
-    };
-    if pod.meta.uid == old_pod.uid {
-        return Verdict::not_yet(format!("pod/{name} {}", deletion_progress(situation, pod)));
-    }
-
-    let Some(node) = &pod.node else {
-        let scheduled = pod
-            .condition("PodScheduled")
-            .map(|condition| &condition.message);
-        return Verdict::not_yet(format!(
-            "{name} is not scheduled yet{}",
-            in_parentheses(scheduled)
-        ));
+    let (pod, node) = match scheduled_successor(situation, old_pod) {
+        Ok(scheduled) => scheduled,
+        Err(verdict) => return verdict,
     };
     if snapshot.has_read(Resource::Claims)
         && !pod.claims.is_empty()
@@ -383,6 +372,36 @@ fn is_reattached(
     attached
         .fold(Verdict::Passes, Verdict::and)
         .and(is_ready_on(pod, node))
+}
+
+/// The pod that has replaced another one, with its node. The error says why there is none.
+fn scheduled_successor<'s>(
+    situation: &'s Situation<'_>,
+    old_pod: &ObjectRef,
+) -> Result<(&'s Pod, &'s NodeName), Verdict> {
+    if let Some(gap) = situation.snapshot.gap(Resource::Pods) {
+        return Err(Verdict::unknown(format!("pods are unknown ({})", gap.why)));
+    }
+
+    let name = &old_pod.name;
+    let Some(pod) = situation.pod(&PodName(name.clone())) else {
+        return Err(Verdict::not_yet(format!("{name} is not created yet")));
+    };
+    if pod.meta.uid == old_pod.uid {
+        let progress = deletion_progress(situation, pod);
+        return Err(Verdict::not_yet(format!("pod/{name} {progress}")));
+    }
+
+    let Some(node) = &pod.node else {
+        let scheduled = pod
+            .condition("PodScheduled")
+            .map(|condition| &condition.message);
+        return Err(Verdict::not_yet(format!(
+            "{name} is not scheduled yet{}",
+            in_parentheses(scheduled)
+        )));
+    };
+    Ok((pod, node))
 }
 
 /// Whether a volume is detached from one node and attached to another.

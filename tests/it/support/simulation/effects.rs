@@ -291,14 +291,14 @@ impl World {
                 require(has_old_claim, "the PVC was recreated")
                     .and_then(|()| self.prepare(member, target))?;
             }
-            Stage::Copy | Stage::Finish => {
+            Stage::Copy | Stage::Measure | Stage::Finish => {
                 self.relocate(Stage::Prepare, relocation, process)?;
                 let data = self.volume(old)?.data.clone();
                 self.volume(new)?.data = data;
                 process.final_copy_done = stage == Stage::Finish;
             }
             // No other pods compete for a node here.
-            Stage::Unreserve => {}
+            Stage::Unreserve | Stage::DeleteReader => {}
             Stage::Cordon if self.node(source).is_cordoned => {}
             Stage::Cordon => {
                 (self.node(source).is_cordoned, self.changed_cordon) = (true, Some(true));

@@ -31,7 +31,7 @@ fn relocation() -> Relocation {
             policy: "Delete".to_owned(),
             bytes: 1 << 30,
         }],
-        max_downtime_seconds: 60,
+        is_offline: false,
         bytes_per_second: None,
         verify_all: false,
         empty: false,

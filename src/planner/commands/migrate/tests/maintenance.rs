@@ -68,7 +68,7 @@ fn describe_undo(step: &Step) -> Vec<String> {
 #[test]
 fn allocation_is_enabled_again_before_the_plan_waits_for_ready_pods() {
     let plan = plan_migration(cluster(|_| ()));
-    let all: Vec<_> = "Protect Prepare Copy disable Cordon hold evict Finish Reserve Swap \
+    let all: Vec<_> = "Protect Prepare Copy Measure disable Cordon hold evict Finish Reserve Swap \
                        AwaitMember enable Finalize"
         .split(' ')
         .collect();
@@ -76,12 +76,12 @@ fn allocation_is_enabled_again_before_the_plan_waits_for_ready_pods() {
     let pause = plan.downtime().unwrap();
     assert_eq!(
         (*pause.start(), *pause.end()),
-        (6, 10),
+        (7, 11),
         "it rejoins before its pod is ready"
     );
     let is_member = ["db-2 has rejoined the cluster"];
     assert_eq!(
-        describe_checks(&plan.step(10).unwrap().ensures),
+        describe_checks(&plan.step(11).unwrap().ensures),
         [
             "db-2 is scheduled on node-4",
             "db-2 can start",
@@ -89,7 +89,7 @@ fn allocation_is_enabled_again_before_the_plan_waits_for_ready_pods() {
         ]
     );
     assert_eq!(
-        describe_checks(&plan.step(11).unwrap().ensures),
+        describe_checks(&plan.step(12).unwrap().ensures),
         [
             "allocation of replicas is enabled",
             "cluster health is green",
@@ -101,11 +101,11 @@ fn allocation_is_enabled_again_before_the_plan_waits_for_ready_pods() {
     // The undo in its order: the member returns to its node, rejoins, and then the setting is
     // restored.
     assert_eq!(
-        describe_undo(plan.step(4).unwrap()),
+        describe_undo(plan.step(5).unwrap()),
         [is_member[0], "db-2 can start"]
     );
     assert_eq!(
-        describe_undo(plan.step(3).unwrap()),
+        describe_undo(plan.step(4).unwrap()),
         ["allocation of replicas is enabled",]
     );
 }

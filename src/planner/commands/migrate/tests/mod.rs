@@ -110,7 +110,7 @@ fn a_replica_goes_to_the_node_with_the_fewest_members() {
     let plan = plan_migration(&cluster(|_| ()), "db-2", &Migrate::default()).unwrap();
     assert_eq!(plan.goal.to_string(), "migrate db-2 node-3 -> node-4");
     let all: Vec<_> =
-        "Protect Prepare Copy Cordon hold evict Finish Reserve Swap AwaitMember Finalize"
+        "Protect Prepare Copy Measure Cordon hold evict Finish Reserve Swap AwaitMember Finalize"
             .split(' ')
             .collect();
     assert_eq!(stages(&plan), all);
@@ -139,7 +139,7 @@ fn a_replica_goes_to_the_node_with_the_fewest_members() {
         "it may write there from now on, ready or not"
     );
     assert_eq!(
-        ensured(9),
+        ensured(10),
         [
             "db-2 can start",
             "db-2 is ready on node-4",
@@ -169,8 +169,8 @@ fn a_member_that_is_not_ready_is_migrated_only_with_an_override() {
         ..Migrate::default()
     };
     let plan = plan_migration(&unhealthy(|_| ()), "db-2", &allowed).unwrap();
-    let Undo::Reverse(uncordon) = &plan.step(3).unwrap().undo else {
-        panic!("{:?}", plan.step(3).unwrap())
+    let Undo::Reverse(uncordon) = &plan.step(4).unwrap().undo else {
+        panic!("{:?}", plan.step(4).unwrap())
     };
     assert_eq!(
         uncordon.ensures,
@@ -205,12 +205,9 @@ fn the_new_volume_has_the_largest_of_all_requested_sizes() {
 
 #[test]
 fn each_reason_to_refuse_has_its_code() {
-    let cases: [(&str, Change); 19] = [
+    let cases: [(&str, Change); 18] = [
         ("unsupported", |cluster| {
             cluster.claim(2).volume_mode = "Block".to_owned();
-        }),
-        ("unsupported", |cluster| {
-            cluster.claim(2).access_modes = vec!["ReadWriteOncePod".to_owned()];
         }),
         ("resize", |cluster| {
             let resizing =
@@ -511,4 +508,19 @@ fn the_volumes_of_a_member_that_tolerates_all_taints_are_copied() {
         cluster.set().template.scheduling.tolerations = vec![every];
     });
     assert!(plan_migration(&tolerant, "db-2", &Migrate::default()).is_ok());
+}
+
+#[test]
+fn a_driver_that_refuses_a_second_mount_gets_an_offline_copy_without_a_limit() {
+    let plan = |is_shared| {
+        let cluster = cluster(|cluster| {
+            cluster.volume(2).source = "local.csi.openebs.io".to_owned();
+            cluster.snapshot.classes[0].is_shared = is_shared;
+        });
+        plan_migration(&cluster, "db-2", &Migrate::default()).unwrap()
+    };
+    let offline = plan(false);
+    assert!(!stages(&offline).contains(&"Copy".to_owned()));
+    assert_eq!(offline.max_downtime, None);
+    assert!(stages(&plan(true)).contains(&"Copy".to_owned()));
 }

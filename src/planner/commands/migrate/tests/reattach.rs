@@ -401,7 +401,12 @@ fn every_reason_against_a_node_counts() {
                 .retain(|node| matches!(node.meta.name.as_str(), "node-3" | "node-4"));
             change(cluster);
         });
-        refusal_reasons(&cluster, &Migrate::default()).join("; ")
+        // As in a drain: otherwise a zonal disk would wait for a new node.
+        let request = Migrate {
+            is_cordoned_first: true,
+            ..Migrate::default()
+        };
+        refusal_reasons(&cluster, &request).join("; ")
     };
     assert_eq!(reason(&|_| ()), "");
     assert_eq!(

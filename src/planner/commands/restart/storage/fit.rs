@@ -11,7 +11,10 @@ const MAX_PERCENT: u64 = 75;
 
 /// The usage of a PVC, unless it is a directory on a larger disk, whose usage the kubelet reports
 /// instead.
-pub(super) fn own_usage<'a>(situation: &Situation<'a>, claim: &Claim) -> Option<&'a VolumeUsage> {
+pub(in crate::planner) fn own_usage<'a>(
+    situation: &Situation<'a>,
+    claim: &Claim,
+) -> Option<&'a VolumeUsage> {
     let usage = situation
         .snapshot
         .usage

@@ -15,6 +15,7 @@ use crate::planner::parts::objections::{
     check_not_deleting, check_operator, check_recreatable, check_required_reads,
 };
 pub(in crate::planner) use expansion::{has_grown, is_expanded, needs_remount, plan_expansion};
+pub(in crate::planner) use fit::own_usage;
 pub use fit::{check_fit, usage_probe};
 
 fn template<'a>(situation: &Situation<'a>, storage: &StorageChange) -> Option<&'a ClaimTemplate> {
