@@ -487,7 +487,12 @@ fn a_node_is_decommissioned(namespace: &Namespace) {
     let count = namespace.exec("ca-2", &["cqlsh", "-e", "SELECT count(*) FROM shop.t"]);
     let count = count.ok();
     assert!(count.contains("200"), "{count}");
-    namespace.until("ca", "three nodes in one ring again", is_healthy);
+    namespace.until("ca", "three nodes in one ring again", |report| {
+        rows(report).len() == 3
+            && rows(report)
+                .iter()
+                .all(|row| row["role"]["value"] == "peer")
+    });
     proves("Cassandra 2 -> 3: the new node has its rows");
 }
 

@@ -639,5 +639,5 @@ fn follow_offer(namespace: &Namespace, manifest: &str, second: &str) {
     }
     assert_ne!(place(), source.name);
     assert_eq!(sql("SELECT count(*) FROM kept").trim(), "1000");
-    assert_eq!(namespace.field("sts/db", "{.spec.replicas}"), "1");
+    assert_eq!(namespace.field("statefulset/db", "{.spec.replicas}"), "1");
 }
