@@ -21,6 +21,7 @@ from writer import PASSWORD
 
 # The mover reads a file again until it has been unchanged for this long.
 SETTLE_SECONDS = 125
+REPLICATION_USER = "{name: POSTGRES_REPLICATION_USER, value: replicator}"
 
 
 @dataclasses.dataclass
@@ -53,7 +54,9 @@ ENGINES = {
     "redis": Engine(
         "redis",
         f"""export REDISCLI_AUTH={PASSWORD}; value=$(head -c 75 /dev/urandom | base64 -w 0)
-        seq -f "SET key:%012.0f $value" $((GB * 5000000)) | redis-cli --pipe""",
+        script='for i = ARGV[1], ARGV[1] + 99999 do redis.call("SET", string.format("key:%012d", i), ARGV[2]) end'
+        for ((key = 0; key < GB * 5000000; key += 100000)); do redis-cli -e EVAL "$script" 0 "$key" "$value"; done
+        test "$(redis-cli DBSIZE)" = $((GB * 5000000))""",
         f"redis-benchmark -h $ROUTE -a {PASSWORD} -q -c 1 -n 2 -r $((GB * 5000000)) -d 100 SET key:__rand_int__ value",
     ),
 }
@@ -83,6 +86,8 @@ class Database:
         manifest = (HERE.parent / f"cluster/workloads/{kind}.yaml").read_text().replace("replicas: 3", "replicas: 1")
         # Without that annotation, `promote` exchanges the volumes.
         manifest = manifest.replace("kubectl-stateful.io/keeps-role", "example.com/unused").replace("pool-size=32M", "pool-size=512M")
+        # Without a standby, nothing else tells `scale-up` the login for replication.
+        manifest = manifest.replace("        - {name: PGDATA,", f"        - {REPLICATION_USER}\n        - {{name: PGDATA,")
         self.manifest = re.sub(r"storage: \w+", "storage: 40Gi", manifest)
 
     def start(self):

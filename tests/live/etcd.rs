@@ -130,13 +130,13 @@ pub(crate) fn etcd_members_are_migrated_removed_and_added_again() {
 fn etcd_with_certificates_grows_and_rebuilds_a_member() {
     let namespace = Namespace::new("etcd-certificates");
     namespace.create_certificates("etcd");
-    let mut options = "- --wal-dir=/data/wal\n        ".to_owned();
-    for side in ["", "peer-"] {
-        options += &format!(
+    let tls = ["", "peer-"].map(|side| {
+        format!(
             "- --{side}client-cert-auth\n        - --{side}trusted-ca-file=/tls/ca.crt\n        - \
              --{side}cert-file=/tls/tls.crt\n        - --{side}key-file=/tls/tls.key\n        "
-        );
-    }
+        )
+    });
+    let options = format!("- --wal-dir=/data/wal\n        {}", tls.concat());
     let mount = "mountPath: /data}
         - {name: tls, mountPath: /tls}
       volumes: [{name: tls, secret: {secretName: tls}}]";

@@ -150,9 +150,10 @@ impl Installation {
         let write = self.write_once();
         eventually("a write", || self.in_client(&write));
         let writes = format!("for _ in {{1..{WRITES_PER_JOB}}}; do {write} || exit; done");
-        self.in_client(&writes).unwrap();
+        self.in_client(&writes).expect("the writes succeed");
         let acknowledged = self.client().acknowledged();
-        let stored = numbers(&self.send(self.layout.statements.read).unwrap());
+        let rows = self.send(self.layout.statements.read);
+        let stored = numbers(&rows.expect("the rows can be read"));
         assert_eq!(acknowledged.difference(&stored).count(), 0, "lost writes");
     }
 
@@ -189,17 +190,9 @@ impl Installation {
         );
     }
 
-    /// The gate of the loop that reboots the nodes.
-    #[track_caller]
-    fn wait(&self) {
-        let arguments = ["status", "-A", "--wait", "--timeout=3m"];
-        let gate = run("kubectl-stateful", &arguments);
-        assert_eq!(gate.code, 0, "{}", gate.combined());
-    }
-
     #[track_caller]
     fn assert_no_warning(&self) {
-        self.wait();
+        wait_for_all_clear();
         for (set, _) in self.layout.sets {
             let report = self.namespace.report(set, &[]);
             let mut findings = report["findings"].as_array().expect("findings").iter();
@@ -250,7 +243,7 @@ impl Installation {
         let cordoned = node.uncordoned_at_end();
         self.job_with_outage(&format!("drain {}", node.name));
         drop(cordoned);
-        self.wait();
+        wait_for_all_clear();
         self.check_data();
         proves("drain");
     }
@@ -263,7 +256,7 @@ impl Installation {
         assert_ne!(self.node_of(survivor).name, node.name);
         // Replication is asynchronous, so only writes that have arrived are expected.
         self.client().end();
-        self.wait();
+        wait_for_all_clear();
         let acknowledged = self.client().acknowledged();
         self.kubectl("delete pod client --grace-period=1");
 
@@ -274,7 +267,7 @@ impl Installation {
         self.start_client_beside(survivor);
         let lines: Vec<String> = acknowledged.iter().map(u64::to_string).collect();
         let record = format!("printf '%s\\n' {} >>/tmp/acknowledged", lines.join(" "));
-        self.in_client(&record).unwrap();
+        self.in_client(&record).expect("the record is written");
         self.check_data();
         proves("a failover");
 
@@ -306,6 +299,14 @@ fn numbers(lines: &str) -> BTreeSet<u64> {
 
 fn with_size(manifest: &str) -> String {
     edited(manifest, &[("storage: 1Gi", "storage: 2Gi")])
+}
+
+/// The gate of the loop that reboots the nodes.
+#[track_caller]
+fn wait_for_all_clear() {
+    let arguments = ["status", "-A", "--wait", "--timeout=3m"];
+    let gate = run("kubectl-stateful", &arguments);
+    assert_eq!(gate.code, 0, "{}", gate.combined());
 }
 
 #[test]
@@ -514,13 +515,13 @@ fn of_a_redis_without_pvcs() {
         client: "redis-cli -h cache-0.cache",
         statements: REDIS,
     });
-    db.wait();
+    wait_for_all_clear();
     db.assert_exec_finds_the_rows();
     db.job("scale-up cache --replicas 3");
     db.job("restart cache-2");
     db.job("scale-down cache --replicas 2");
     db.refuses("restart cache-0", "not on a PVC");
-    db.wait();
+    wait_for_all_clear();
 }
 
 #[test]

@@ -10,8 +10,8 @@ use crate::postgres::{start, start_from, streams};
 use crate::promote::{Writer, assert_nothing_lost, wait_for_primary};
 use crate::support::{
     Case, CommandResult, Dialect, FAULTS, Fault, FaultyClient, KubectlProxy, Namespace, Node,
-    Oracle, Running, VolumeWatch, cases, eventually, field, finding, print_screen, proves, row,
-    rows, volume_state, with_archive, workload,
+    Oracle, Running, VolumeWatch, cases, edited, eventually, field, finding, print_screen, proves,
+    row, rows, volume_state, with_archive, workload,
 };
 
 /// Number of faults to inject, unless `KUBECTL_STATEFUL_CASES` is set.
@@ -601,6 +601,8 @@ fn an_only_member_moves_through_the_temporary_replica_that_its_plan_offers() {
     let manifest = workload("postgres-bundled")
         .replace("network", "local-path")
         .replace("1Gi", "8Gi");
+    // As in the official image.
+    let manifest = edited(&manifest, &[(" 'host replication all all'", "")]);
     follow_offer(&Namespace::new("migrate-replica"), &manifest, "migrate");
 }
 
@@ -635,7 +637,15 @@ fn follow_offer(namespace: &Namespace, manifest: &str, second: &str) {
         let words = command.split_whitespace().skip(2);
         let words: Vec<&str> = words.take_while(|word| *word != "-n").collect();
         assert!(index != 1 || words[0] == second, "{plan}");
-        namespace.changes(&[&words[..], &["--yes"]].concat());
+        let line = [&words[..], &["--yes"]].concat();
+        if index == 0 && !manifest.contains("host replication") {
+            let refusal = namespace.stateful(&line);
+            assert_eq!(refusal.code, 4, "{refusal:?}");
+            let mut parts = refusal.stderr.split('`');
+            let fix = parts.find(|part| part.starts_with("kubectl stateful exec"));
+            namespace.type_line(fix.expect("a fix"));
+        }
+        namespace.changes(&line);
     }
     assert_ne!(place(), source.name);
     assert_eq!(sql("SELECT count(*) FROM kept").trim(), "1000");

@@ -13,7 +13,7 @@ use crate::engine::{
     RebuildRequest,
 };
 use crate::model::{Known, Objection, PodName, Role, Rule, Topology, Workload};
-use crate::phrase::Quote;
+use crate::phrase::{Quote, command, stateful_exec, text};
 use crate::plan::{AppliedWhen, Step, When};
 
 /// Plans the addition of a standby.
@@ -41,6 +41,7 @@ pub(super) fn addition(answers: &ProbeAnswers<'_>, request: &AdditionRequest<'_>
     });
     if let Ok(server) = probed_pods.answer_of(&primary.pod.name)
         && let Some(objection) = check_sends_wal(&primary.pod.name, server)
+            .or_else(|| check_admits(request, primary, server))
     {
         return addition.refuse(objection);
     }
@@ -108,6 +109,31 @@ fn check_sends_wal(name: &str, primary: &Server) -> Option<Objection> {
         objection
             .requirement("a standby needs wal_level = replica, and one of max_wal_senders")
             .fix(format!("change these settings, and restart {name}")),
+    )
+}
+
+/// The official image admits clients from anywhere, but no standby. Who may read all data is for
+/// the owner to decide, so the rule is no step of the plan.
+fn check_admits(
+    request: &AdditionRequest<'_>,
+    primary: &MemberServer,
+    server: &Server,
+) -> Option<Objection> {
+    let name = &primary.pod.name;
+    let program = command(
+        "sh -c 'echo host replication all all {} >>\"$(psql -d postgres -XAtc \"SHOW \
+         hba_file\")\" && psql -d postgres -c \"SELECT pg_reload_conf()\"'",
+        &[server.missing_standby_method.as_ref()?],
+    );
+    let add = stateful_exec(name, &request.workload.meta.namespace, &program);
+    Some(
+        Rule::Settings
+            .permanent(format!("pg_hba.conf of {name} admits no standby"))
+            .requirement("a standby needs a rule for the database `replication`")
+            .fix(text!(
+                "add one with {}; if a ConfigMap has that file, add it there",
+                add
+            )),
     )
 }
 

@@ -27,6 +27,17 @@ DO $$ BEGIN
     END IF;
 EXCEPTION WHEN insufficient_privilege THEN NULL;
 END $$;
+-- If pg_hba.conf of a lone primary lets no standby in from another pod: the method that it demands of other clients.
+DO $$ BEGIN
+    IF NOT pg_is_in_recovery() AND NOT EXISTS (SELECT FROM pg_stat_replication) THEN
+        PERFORM set_config('kubectl_stateful.standby_method', coalesce(
+            max(auth_method) FILTER (WHERE auth_method IN ('md5', 'scram-sha-256')),
+            max(auth_method) FILTER (WHERE auth_method = 'trust'), 'scram-sha-256'), false)
+        FROM pg_hba_file_rules WHERE type <> 'local' AND address NOT IN ('127.0.0.1', '::1', 'localhost') AND auth_method <> 'reject'
+        HAVING bool_or('replication' = ANY (database)) IS NOT TRUE;
+    END IF;
+EXCEPTION WHEN insufficient_privilege THEN NULL;
+END $$;
 -- The segments that wait for the archiver, by timeline. The command may contain a password. Some charts set one that does nothing.
 DO $$ BEGIN
     PERFORM set_config('kubectl_stateful.archive', jsonb_build_object(
@@ -76,6 +87,7 @@ SELECT jsonb_build_object(
         conninfo ~ 'sslmode=verify-full' OR conninfo !~ '(^| )password *=') FROM pg_stat_wal_receiver AS receiver),
     'standbys', (SELECT coalesce(jsonb_agg(to_jsonb(standby) ORDER BY pid), '[]') FROM pg_stat_replication AS standby
         WHERE application_name <> 'kubectl-stateful' OR state <> 'startup'),
+    'missing_standby_method', nullif(current_setting('kubectl_stateful.standby_method', true), ''),
     'slots', (SELECT coalesce(jsonb_agg(to_jsonb(slot) || jsonb_build_object('retained_bytes', pg_wal_lsn_diff(
         CASE WHEN me.in_recovery THEN greatest(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn())
         ELSE pg_current_wal_lsn() END, slot.restart_lsn)) ORDER BY slot_name), '[]') FROM pg_replication_slots AS slot),

@@ -95,6 +95,8 @@ pub(in crate::engines) struct Server {
     /// Connected standbys and other WAL readers.
     #[serde(default)]
     pub(super) standbys: Vec<Standby>,
+    /// On a primary whose `pg_hba.conf` lets no standby in: the method for the rule that it lacks.
+    pub(super) missing_standby_method: Option<String>,
     /// Replication slots.
     #[serde(default)]
     pub(super) slots: Vec<SlotRow>,

@@ -269,13 +269,13 @@ impl<'a> Bindings<'a> {
     /// Changes a PV of the database, if it has not changed since it was read. Only its phase may
     /// have followed a reservation, which is no reason to start the step again.
     pub(super) async fn patch_volume(&self, volume: &Pv, patch: Value) -> Result<Pv, ClusterError> {
-        let send = async |read: &Pv| {
+        let apply = async |read: &Pv| {
             let ownership = self.ownership();
             ownership.volume(read).await?.patch(patch.clone()).await
         };
-        let conflict = match send(volume).await {
+        let conflict = match apply(volume).await {
             Err(conflict @ ClusterError::Outdated(_)) if volume.is_reserved() => conflict,
-            sent => return sent,
+            outcome => return outcome,
         };
         let current = self.volumes().get(volume.name()).await?;
         let decisive = [
@@ -289,7 +289,7 @@ impl<'a> Bindings<'a> {
         if !decisive.iter().all(is_same) {
             return Err(conflict);
         }
-        send(&current).await
+        apply(&current).await
     }
 
     /// Creates a PVC for a PV of the database.
