@@ -33,7 +33,7 @@ pub async fn read_part(
     earlier: Option<&Snapshot>,
     now: jiff::Timestamp,
 ) -> Result<Snapshot, ClusterError> {
-    let to_probe = earlier.filter(|_| reads.members);
+    let to_probe = if reads.members { earlier } else { None };
     let mut early_probes = pin!(maybe_done(async {
         Some(Box::pin(probe_databases(cluster, request, to_probe?)).await)
     }));

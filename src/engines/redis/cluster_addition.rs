@@ -15,7 +15,10 @@ pub(super) fn addition(probed_pods: &ProbedPods<'_>, request: &AdditionRequest<'
         .serving_masters()
         .map(|master| view.replicas(&master.node.id).count())
         .collect();
-    let Some(via) = request.servers.first().filter(|_| !replicas.is_empty()) else {
+    if replicas.is_empty() {
+        return Addition::by_template();
+    }
+    let Some(via) = request.servers.first() else {
         return Addition::by_template();
     };
 

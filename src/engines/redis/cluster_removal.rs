@@ -99,7 +99,10 @@ fn spread_step(
     remaining: &[&ClusterNode<'_>],
     view: &ClusterView<'_>,
 ) -> Option<Step> {
-    let probed = view.probed_pod(master).filter(|_| !remaining.is_empty())?;
+    if remaining.is_empty() {
+        return None;
+    }
+    let probed = view.probed_pod(master)?;
     let server = MemberServer::in_container(probed.pod, request.container.clone()?);
     let (name, id) = (probed.name(), master.node.id.as_str());
     let ids = remaining.iter().map(|master| master.node.id.as_str());
