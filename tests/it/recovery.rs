@@ -405,9 +405,10 @@ async fn sweep(
                     (Recovery::Resume, Ok(())) => summary == goal,
                     (Recovery::Undo, Ok(())) => {
                         // The undo of a swap announces that it retains the copy.
-                        let retains_copy = matches!(command, Command::Copy(_))
-                            && run.has_started_point_of_no_return()
-                            && summary == format!("{initial_summary}, retained PV");
+                        let retains_copy =
+                            matches!(command, Command::Copy(_) | Command::OfflineCopy)
+                                && run.has_started_point_of_no_return()
+                                && summary == format!("{initial_summary}, retained PV");
                         summary == initial_summary
                             || retains_copy
                             || incomplete_undo(command) == Some(&summary)
