@@ -73,6 +73,8 @@ pub struct Failure {
     /// Lines that a view has formatted, printed after the message. The message itself is always one
     /// paragraph.
     pub details: String,
+    /// The word of the command line that names no StatefulSet or member, if that is the failure.
+    pub unknown_name: Option<Box<str>>,
     /// What to run or check next.
     pub hints: Vec<Text>,
     /// The message without its claim that nothing was changed, for a command whose earlier runs
@@ -90,6 +92,7 @@ impl Failure {
             outage: None,
             message: message.into(),
             details: String::new(),
+            unknown_name: None,
             hints: Vec::new(),
             cause: None,
             objections: Vec::new(),
@@ -113,6 +116,14 @@ impl Failure {
     /// Creates a failure that prints nothing: only its exit code matters.
     pub fn silent(kind: FailureKind) -> Self {
         Self::new(kind, "")
+    }
+
+    /// Sets [`Self::unknown_name`].
+    pub fn unknown_name(self, word: &str) -> Self {
+        Self {
+            unknown_name: Some(word.into()),
+            ..self
+        }
     }
 
     /// Adds a hint.

@@ -30,6 +30,7 @@ pub(super) fn apply(call: &Call, snapshot: &mut Snapshot) -> Result<(), String> 
             });
         }
         Change::CopyPod { .. }
+        | Change::ConfirmDatabase { .. }
         | Change::RestartProxy(_)
         | Change::EditTemplate(..)
         | Change::KeepFileModes(_)

@@ -9,11 +9,14 @@ mod proposal;
 #[cfg(test)]
 mod tests;
 
+use proposal::Proposals;
+
+use crate::analyze::diff::{ObjectKind, SetDiff};
 use crate::analyze::report::{MergedFinding, Report};
 use crate::analyze::{Criteria, analyze};
 use crate::model::{
     Call, Change, Code, Command, FindingRef, PodName, Remedy, Request, Rule, RunState, Severity,
-    Snapshot, Uid,
+    Snapshot, Uid, Workload,
 };
 use crate::phrase::{Text, text};
 
@@ -71,6 +74,9 @@ pub fn check_commands(
         .flat_map(|report| &report.rows)
         .flat_map(|row| &row.objections);
     let may_start_second_primary = objections.any(|blocker| blocker.rule == Rule::FormerPrimary);
+    let is_reported = |set: &&Workload| reports.iter().any(|one| one.head.uid == set.meta.uid);
+    let sets: Vec<&Workload> = snapshot.workloads.iter().filter(is_reported).collect();
+    let confirmation = Command::confirm_database(&sets);
     if let Some(first) = reports.first_mut() {
         proposal::note_forbidden_failover(snapshot, criteria, container, first);
     }
@@ -93,6 +99,54 @@ pub fn check_commands(
                 may_start_second_primary,
             }
             .check(finding);
+            if let Some(confirmation) = &confirmation {
+                confirm_first(finding, confirmation);
+            }
+        }
+    }
+}
+
+/// Checks the commands that `diff` suggests for the time before an upgrade. The others are for a
+/// state that no snapshot has.
+pub fn check_predictions(
+    snapshot: &Snapshot,
+    criteria: &Criteria,
+    container: Option<&str>,
+    diffs: &mut [SetDiff],
+) {
+    for diff in diffs {
+        let mut sets = snapshot.workloads.iter();
+        let Some(set) =
+            sets.find(|set| diff.kind == ObjectKind::StatefulSet && set.name() == diff.name)
+        else {
+            continue;
+        };
+        let proposals = Proposals {
+            snapshot,
+            criteria,
+            container,
+            set: &set.meta.uid,
+        };
+        for option in diff.findings.iter_mut().flat_map(|one| &mut one.options) {
+            let calls = option.command.as_ref().map(|command| &command.calls[..]);
+            if let Some([Call::Plugin(_, request)]) = calls
+                && !matches!(request, Request::Adopt { .. } | Request::Rollout { .. })
+                && let Verdict::Withheld(why) = proposals.plan(request)
+            {
+                *option = option.clone().withheld(&why);
+            }
+        }
+    }
+}
+
+/// Puts the confirmation of the database before each command that is refused without it.
+fn confirm_first(finding: &mut MergedFinding, confirmation: &Command) {
+    let options = finding.options.iter_mut();
+    let commands = options.filter_map(|option| option.command.as_mut());
+    for command in commands.chain(&mut finding.next) {
+        let mut calls = command.calls.iter();
+        if calls.any(|call| matches!(call, Call::Plugin(..))) {
+            command.calls.splice(..0, confirmation.calls.clone());
         }
     }
 }
@@ -127,6 +181,16 @@ struct Checker<'a> {
 }
 
 impl Checker<'_> {
+    fn plan(&self, request: &Request) -> Verdict {
+        let proposals = Proposals {
+            snapshot: self.snapshot,
+            criteria: self.criteria,
+            container: self.container,
+            set: self.set,
+        };
+        proposals.plan(request)
+    }
+
     fn check(&self, finding: &mut MergedFinding) {
         // A refusal often quotes the error that the finding has just shown.
         let evidence = format!(

@@ -1,6 +1,6 @@
 //! Plans the commands of this program, so that none is shown that would be refused.
 
-use super::{Checker, Verdict};
+use super::Verdict;
 use crate::analyze::Criteria;
 use crate::analyze::facts::Safe;
 use crate::analyze::report::Report;
@@ -15,7 +15,7 @@ use crate::plan::{Plan, RestartKind, Revert, RunId, StorageChange, VolumeChange}
 use crate::planner::debug::DebugRequest;
 use crate::planner::{
     self, Candidate, Choice, Cleanup, Method, Migrate, Promote, Refusal, Restart, ScaleDown,
-    Situation, Strategy,
+    ScaleUp, Situation, Strategy,
 };
 
 /// Adds the command for a switchover to the reason why the primary is not safe to stop, if a
@@ -93,7 +93,15 @@ pub(super) fn note_forbidden_failover(
     report.findings.insert(after_causes, note.into());
 }
 
-impl Checker<'_> {
+/// Plans commands for one StatefulSet of a snapshot.
+pub(super) struct Proposals<'a> {
+    pub(super) snapshot: &'a Snapshot,
+    pub(super) criteria: &'a Criteria,
+    pub(super) container: Option<&'a str>,
+    pub(super) set: &'a Uid,
+}
+
+impl Proposals<'_> {
     /// Plans a proposal. An override is the user's decision after reading the refusal, so none is
     /// suggested.
     pub(super) fn plan(&self, proposal: &Request) -> Verdict {
@@ -140,13 +148,13 @@ impl Checker<'_> {
                 .meta
                 .controller()
                 .is_some_and(|owner| owner.uid == *self.set);
-            for earlier in &self.snapshot.earlier_images {
+            for earlier in &self.snapshot.last_changes {
                 if is_member
                     && earlier.pod_uid == pod.meta.uid
                     && earlier.number.to_string() == word
                 {
                     name.clone_from(&earlier.revision);
-                    images.push(earlier.image.clone());
+                    images.extend(earlier.images.values().cloned());
                 }
             }
         }
@@ -229,6 +237,18 @@ impl Checker<'_> {
                     throttle: None,
                 };
                 Some(objections_to(planner::scale_down(
+                    &situation, &request, id, now,
+                )))
+            }
+            Request::ScaleUp { replicas, .. } => {
+                let request = ScaleUp {
+                    to: *replicas,
+                    delete_pvcs: false,
+                    overrides: Overrides::default(),
+                    step_timeout: None,
+                    launch_settings: Vec::new(),
+                };
+                Some(objections_to(planner::scale_up(
                     &situation, &request, id, now,
                 )))
             }

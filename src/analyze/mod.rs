@@ -41,6 +41,7 @@ pub(crate) use facts::state::{
 };
 use facts::{Facts, copies, ephemeral, head, members, revisions, rows, separation, verdict};
 use findings::crash::crashing_container;
+use findings::database::server_errors;
 use findings::evidence;
 pub(crate) use findings::storage::usage::is_nearly_full;
 use report::Report;
@@ -109,55 +110,76 @@ pub struct Witness {
     pub file: Option<Probe>,
 }
 
-/// For each database with a present problem: the containers whose logs may explain it, those of the
-/// causes first.
-pub fn witnesses(snapshot: &Snapshot, criteria: &Criteria) -> Vec<Vec<Witness>> {
+/// A server that works, whose recent log may show that its clients fail.
+pub struct WorkingServer {
+    pub pod: Pod,
+    pub container: ContainerName,
+    /// Earlier errors are over, or belong to the start of a member.
+    pub since: jiff::Timestamp,
+}
+
+/// The containers whose logs `status` reads, by database.
+#[derive(Default)]
+pub struct LogSources {
+    /// For each database with a present problem, those of the causes first.
+    pub witnesses: Vec<Vec<Witness>>,
+    /// For each of the other databases.
+    pub working: Vec<Vec<WorkingServer>>,
+}
+
+/// Chooses the logs to read for all databases of a snapshot.
+pub fn log_sources(snapshot: &Snapshot, criteria: &Criteria) -> LogSources {
     let index = Index::new(snapshot);
-    let of_database = |sets: Vec<&Workload>| {
+    let mut sources = LogSources::default();
+    for sets in snapshot.databases() {
         let database = DatabaseContext::new(&index, &sets);
         let (recognised, topology) = members::read(&database, criteria);
-        let facts = analyse(&database, &recognised, topology, criteria).sets;
-        let acute = facts
-            .iter()
-            .flat_map(|set| &set.findings)
+        let AnalysedDatabase { sets, topology } =
+            analyse(&database, &recognised, topology, criteria);
+        let findings = || sets.iter().flat_map(|set| &set.findings);
+        let acute = findings()
             .filter(|one| one.is_acute())
-            .sorted_by_key(|one| !one.is_cause());
+            .sorted_by_key(|one| !one.is_cause())
+            .collect_vec();
+
         // Events show whether a probe causes the clean restarts of a ready pod.
         let restarts = database
             .pods()
             .any(|pod| crash_looping_container(pod, index.now()).is_some());
         // Its remedy is a migration, whose plan needs the attachments.
-        let shares_node = facts
-            .iter()
-            .flat_map(|set| &set.findings)
-            .any(|one| one.code == Code::NodeShared);
-        (acute.len() > 0 || restarts || shares_node).then_some(())?;
-        let members = acute
-            .flat_map(|one| evidence::witnesses(&database, one))
-            .unique_by(|(_, member)| &member.name);
-        let witnesses = members.filter_map(|(set, member)| {
-            let (pod, container) = (
-                member.pod?,
-                evidence::container(set, member, &recognised.engine)?,
-            );
-            let crashes = crashing_container(set.index, pod).is_some();
-            let is_queried = !crashes && index.outputs(pod).any(|output| output.obstacle.is_none());
-            Some(Witness {
-                pod: pod.clone(),
-                container: container.name.clone(),
-                is_previous: crashes && !matches!(container.now, Phase::Ended(_)),
-                file: crate::engines::by_name(&recognised.engine)?
-                    .log_probe(&container.name)
-                    .filter(|_| is_queried),
-            })
-        });
-        Some(witnesses.collect())
-    };
-    snapshot
-        .databases()
-        .into_iter()
-        .filter_map(of_database)
-        .collect()
+        let shares_node = findings().any(|one| one.code == Code::NodeShared);
+        if !acute.is_empty() || restarts || shares_node {
+            let witnesses = witnesses(&database, &recognised.engine, &acute);
+            sources.witnesses.push(witnesses);
+        }
+        if acute.is_empty() {
+            let working = server_errors::working_servers(&database, &recognised.engine, &topology);
+            sources.working.push(working);
+        }
+    }
+    sources
+}
+
+fn witnesses(database: &DatabaseContext<'_>, engine: &str, acute: &[&Finding]) -> Vec<Witness> {
+    let members = acute
+        .iter()
+        .flat_map(|one| evidence::witnesses(database, one))
+        .unique_by(|(_, member)| &member.name);
+    let witnesses = members.filter_map(|(set, member)| {
+        let (pod, container) = (member.pod?, evidence::container(set, member, engine)?);
+        let crashes = crashing_container(set.index, pod).is_some();
+        let mut outputs = set.index.outputs(pod);
+        let is_queried = !crashes && outputs.any(|output| output.obstacle.is_none());
+        Some(Witness {
+            pod: pod.clone(),
+            container: container.name.clone(),
+            is_previous: crashes && !matches!(container.now, Phase::Ended(_)),
+            file: crate::engines::by_name(engine)?
+                .log_probe(&container.name)
+                .filter(|_| is_queried),
+        })
+    });
+    witnesses.collect()
 }
 
 /// Analyses the databases of a snapshot one at a time, so that not all reports are in memory at

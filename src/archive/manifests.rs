@@ -17,7 +17,8 @@ const MAX_FILE_BYTES: u64 = 64 << 20;
 /// The comment before each object in the output of `helm template`.
 const HELM_MARK: &[u8] = b"\n# Source: ";
 
-const KINDS: [&str; 5] = [
+const KINDS: [&str; 6] = [
+    "Deployment",
     "StatefulSet",
     "Service",
     "PodDisruptionBudget",
@@ -60,6 +61,13 @@ pub struct Documents {
 
 impl Documents {
     fn read_file(&mut self, path: &str, input: &mut dyn BufRead) -> Result<(), ArchiveError> {
+        // Its files alone would be compared, without its patches.
+        if Path::new(path)
+            .file_stem()
+            .is_some_and(|stem| stem == "kustomization")
+        {
+            return Err(ArchiveError::malformed(path, "is not rendered"));
+        }
         let bytes = read_whole(path, input, MAX_FILE_BYTES, "split it")?;
         self.is_from_helm |= bytes.windows(HELM_MARK.len()).any(|part| part == HELM_MARK);
         documents::read(path, &mut &bytes[..], &mut |object| {
@@ -123,6 +131,8 @@ impl Documents {
 
             if kind == "service" {
                 manifests.ports.insert(name, spec["ports"].clone());
+            } else if kind == "deployment" {
+                manifests.deployments.push(name);
             } else if kind == "statefulset" {
                 manifests.specs.insert(name.clone(), SetSpec(spec));
                 let set = manifests.objects.workloads.last();

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::model::{
-    Answer, ContainerLog, EarlierImage, Gap, Obstacle, ProbeOutput, Snapshot, VolumeUsage,
+    Answer, ContainerLog, Gap, LastChange, Obstacle, ProbeOutput, Snapshot, VolumeUsage,
 };
 use crate::phrase::{Flags, Quote};
 use crate::view::json;
@@ -38,7 +38,7 @@ struct Info {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     logs: Vec<ContainerLog>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    earlier_images: Vec<EarlierImage>,
+    last_changes: Vec<LastChange>,
 }
 
 impl Info {
@@ -73,7 +73,7 @@ pub(crate) fn write(snapshot: &Snapshot, objects: Vec<Value>) -> Result<String, 
         usage: snapshot.usage.clone(),
         probes: snapshot.probes.clone(),
         logs: snapshot.logs.clone(),
-        earlier_images: snapshot.earlier_images.clone(),
+        last_changes: snapshot.last_changes.clone(),
     })?;
     info["apiVersion"] = API_VERSION.into();
     info["kind"] = INFO.into();

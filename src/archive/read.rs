@@ -383,7 +383,7 @@ impl Reader {
             snapshot.usage = info.usage;
             snapshot.probes = info.probes;
             snapshot.logs = info.logs;
-            snapshot.earlier_images = info.earlier_images;
+            snapshot.last_changes = info.last_changes;
             self.contents.is_own = true;
         } else {
             // The time of the file is that of its last copy.

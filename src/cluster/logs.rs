@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::{Cluster, ClusterError};
-use crate::model::{ContainerName, Namespace, Pod};
+use crate::model::{ContainerName, Meta, Namespace, Pod};
 use crate::phrase::text;
 
 /// The number of lines: a stack trace and a shutdown may follow the error.
@@ -61,6 +61,23 @@ impl Cluster {
             Ok(Some(log)) if !log.is_empty() => Ok(log),
             Ok(_) | Err(_) => Err(removed(name)),
         }
+    }
+
+    /// Reads the last lines that a running container has logged since a time.
+    pub(crate) async fn log_since(
+        &self,
+        pod: &Pod,
+        container: &ContainerName,
+        since: jiff::Timestamp,
+    ) -> Result<String, ClusterError> {
+        let Meta {
+            namespace, name, ..
+        } = &pod.meta;
+        let since = since.strftime("%Y-%m-%dT%H:%M:%SZ");
+        let query = format!("sinceTime={since}&tailLines={LINES}&");
+        self.read_log(namespace, name, container, &query)
+            .await?
+            .ok_or_else(|| removed(name))
     }
 
     /// Reads the beginning of the log of a container.

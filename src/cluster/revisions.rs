@@ -20,6 +20,7 @@ impl Cluster {
             Some(Revision {
                 name: stored.name().to_owned(),
                 number: stored.revision.try_into().ok()?,
+                created: stored.metadata.creation_timestamp.as_ref().map(|at| at.0),
                 template: template_of(stored)?,
             })
         };

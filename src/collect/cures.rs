@@ -1,41 +1,40 @@
-//! Details that make advice specific: the previous image, and what fills a volume. A finding is
+//! Details that make advice specific: the last change of a template, and what fills a volume. A finding is
 //! complete without them, so a failed read is no gap.
 
 use std::time::Duration;
 
 use futures_util::future::join_all;
 
-use super::members;
-use crate::analyze::{Witness, is_nearly_full};
+use crate::analyze::is_nearly_full;
 use crate::cluster::Cluster;
-use crate::model::{Answer, EarlierImage, LargestFiles, Probe, Snapshot, VolumeUsage};
+use crate::model::{Answer, LargestFiles, LastChange, Pod, Probe, Snapshot, VolumeUsage};
 
 /// The most requests of each kind, however many databases are selected.
 const MAX_REQUESTS: usize = 5;
 
 const LISTING_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Finds the previous image of containers that have failed with a changed template.
-pub(super) async fn read_earlier_images(
-    cluster: &Cluster,
-    witnesses: &[Vec<Witness>],
-    snapshot: &mut Snapshot,
-) {
-    let restarted = witnesses
-        .iter()
-        .flatten()
-        .filter(|witness| witness.pod.restarts() > 0);
-    for Witness { pod, container, .. } in restarted.take(MAX_REQUESTS) {
-        let Some((set, _)) = members(snapshot).find(|(_, own)| own.meta.uid == pod.meta.uid) else {
-            continue;
-        };
-        if set.generation > 1
-            && let Ok(revisions) = cluster.revisions(&set.meta.namespace, &set.meta.uid).await
-        {
-            let earlier = EarlierImage::find(set, pod, container, &revisions);
-            snapshot.earlier_images.extend(earlier);
+/// Finds the changes of the templates since which members have not worked.
+pub(super) async fn read_last_changes(cluster: &Cluster, snapshot: &mut Snapshot) {
+    let mut suspects = Vec::new();
+    for set in &snapshot.workloads {
+        let pods = snapshot.pods_of(&[set]);
+        let is_suspected =
+            |pod: &&Pod| LastChange::is_suspected(set, pod, &pods, snapshot.taken_at);
+        let failing: Vec<&Pod> = pods.iter().copied().filter(is_suspected).collect();
+        if !failing.is_empty() {
+            suspects.push((set, failing));
         }
     }
+
+    let mut changes = Vec::new();
+    for (set, pods) in suspects.into_iter().take(MAX_REQUESTS) {
+        if let Ok(revisions) = cluster.revisions(&set.meta.namespace, &set.meta.uid).await {
+            let find = |pod| LastChange::find(set, pod, &revisions);
+            changes.extend(pods.into_iter().filter_map(find));
+        }
+    }
+    snapshot.last_changes = changes;
 }
 
 /// Lists the volumes that are nearly full. Their servers may hang, so no query would do.

@@ -1,9 +1,11 @@
 //! The Deployments that mount PVCs.
 
 use super::{Collected, Keep, read};
-use crate::analyze::claims_outside_sets;
+use crate::analyze::facts::outside::DeployedDatabase;
+use crate::analyze::{claims_outside_sets, deployed_databases};
 use crate::cluster::{Cluster, ClusterError, Filter, Scope};
-use crate::model::Resource;
+use crate::model::{NodeName, Resource, Snapshot};
+use crate::phrase::Text;
 use crate::wire;
 
 /// Lists the Deployments, unless StatefulSets use all PVCs.
@@ -30,4 +32,41 @@ pub async fn read_deployments(
         collected.snapshot.deployments = Some(Vec::new());
     }
     collected.merge_or_record_gap(Resource::Deployments, found)
+}
+
+/// Reads the Deployments of a snapshot that has the PVCs, and describes the databases among them
+/// that run on a node.
+///
+/// # Errors
+/// If the API server fails.
+pub async fn read_deployed_on(
+    cluster: &Cluster,
+    scope: &Scope,
+    snapshot: Snapshot,
+    node: &NodeName,
+) -> Result<Vec<Text>, ClusterError> {
+    let mut collected = Collected {
+        snapshot,
+        ..Collected::default()
+    };
+    read_deployments(cluster, scope, Keep::Nothing, &mut collected).await?;
+    let databases = deployed_databases(&collected.snapshot);
+    if databases.is_empty() {
+        return Ok(Vec::new());
+    }
+
+    let on_node = format!("spec.nodeName={node}");
+    let filter = Filter {
+        labels: None,
+        fields: Some(&on_node),
+    };
+    let pods = Box::pin(read::<wire::Pod>(cluster, scope, filter, Keep::Nothing)).await?;
+    let is_on_node = |database: &&DeployedDatabase<'_>| {
+        pods.snapshot.pods.iter().any(|pod| {
+            pod.meta.namespace == database.deployment.meta.namespace
+                && pod.claims.iter().any(|(_, claim)| claim == database.claim)
+        })
+    };
+    let found = databases.iter().filter(is_on_node);
+    Ok(found.map(DeployedDatabase::describe).collect())
 }

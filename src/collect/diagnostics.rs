@@ -1,13 +1,14 @@
-//! The events, logs and objects that explain a problem. They are read only if there is one.
+//! The events, logs and objects that explain a problem, if there is one, and the recent logs of
+//! the servers that work.
 
 use std::time::Duration;
 
 use futures_util::stream::{self, StreamExt};
 
-use super::cures::{read_earlier_images, read_largest_files};
+use super::cures::{read_largest_files, read_last_changes};
 use super::migration::{read_attachments, read_unreachable_nodes};
 use super::{Collected, Keep, read};
-use crate::analyze::{Criteria, Witness, witnesses};
+use crate::analyze::{Criteria, LogSources, Witness, WorkingServer, log_sources};
 use crate::cluster::{Cluster, ClusterError, Filter, Scope};
 use crate::model::{Answer, Autoscaler, ContainerLog, Resource};
 use crate::wire;
@@ -30,6 +31,8 @@ pub enum Diagnostics {
     Objects,
     /// Also the output of containers: their logs, and the events of pods, which quote probes.
     WithOutput,
+    /// Also the recent logs of the databases without a problem.
+    WithAllLogs,
 }
 
 /// Adds the diagnostics of the selected StatefulSets.
@@ -66,7 +69,11 @@ pub async fn read_diagnostics(
         .await;
         collected.merge_or_record_gap(Resource::Events, events)?;
     }
-    let witnesses = witnesses(&collected.snapshot, criteria);
+    let LogSources { witnesses, working } = log_sources(&collected.snapshot, criteria);
+    if diagnostics == Diagnostics::WithAllLogs {
+        let logs = first_ones(&working).map(|server| read_recent_log(cluster, server));
+        read_logs(logs.collect(), collected).await;
+    }
     if witnesses.is_empty() {
         return Ok(());
     }
@@ -86,7 +93,7 @@ pub async fn read_diagnostics(
     }
     let policies = read::<wire::NetworkPolicy>(cluster, scope, Filter::default(), keep).await;
     collected.merge_or_record_gap(Resource::NetworkPolicies, policies)?;
-    if diagnostics == Diagnostics::WithOutput {
+    if diagnostics != Diagnostics::Objects {
         let warnings = Filter {
             labels: None,
             fields: Some("involvedObject.kind=Pod,type=Warning"),
@@ -94,13 +101,9 @@ pub async fn read_diagnostics(
         let events = read::<wire::Event>(cluster, scope, warnings, keep).await;
         unskip(collected, &[Resource::Events]);
         collected.merge_or_record_gap(Resource::Events, events)?;
-        read_logs(cluster, &witnesses, collected).await;
-        Box::pin(read_earlier_images(
-            cluster,
-            &witnesses,
-            &mut collected.snapshot,
-        ))
-        .await;
+        let logs = first_ones(&witnesses).map(|witness| read_log(cluster, witness));
+        read_logs(logs.collect(), collected).await;
+        Box::pin(read_last_changes(cluster, &mut collected.snapshot)).await;
         Box::pin(read_largest_files(cluster, &mut collected.snapshot)).await;
     }
     collected.snapshot.sort();
@@ -134,16 +137,40 @@ async fn read_log(
         pod_uid: pod.meta.uid.clone(),
         container: container.clone(),
         text: text.into(),
+        since: None,
     })
 }
 
-async fn read_logs(cluster: &Cluster, witnesses: &[Vec<Witness>], collected: &mut Collected) {
-    let witnesses = witnesses
+async fn read_recent_log(
+    cluster: &Cluster,
+    WorkingServer {
+        pod,
+        container,
+        since,
+    }: &WorkingServer,
+) -> Result<ContainerLog, ClusterError> {
+    Ok(ContainerLog {
+        pod_uid: pod.meta.uid.clone(),
+        container: container.clone(),
+        text: cluster.log_since(pod, container, *since).await?.into(),
+        since: Some(*since),
+    })
+}
+
+/// The members of each database whose logs are read.
+fn first_ones<T>(databases: &[Vec<T>]) -> impl Iterator<Item = &T> {
+    let members = databases
         .iter()
-        .flat_map(|members| members.iter().take(MAX_LOGS_EACH))
-        .take(MAX_LOGS);
-    let logs = stream::iter(witnesses).map(|witness| read_log(cluster, witness));
-    for log in logs.buffered(MAX_CONCURRENT_LOGS).collect::<Vec<_>>().await {
+        .flat_map(|members| members.iter().take(MAX_LOGS_EACH));
+    members.take(MAX_LOGS)
+}
+
+async fn read_logs(
+    reads: Vec<impl Future<Output = Result<ContainerLog, ClusterError>>>,
+    collected: &mut Collected,
+) {
+    let logs = stream::iter(reads).buffered(MAX_CONCURRENT_LOGS);
+    for log in logs.collect::<Vec<_>>().await {
         match log {
             Ok(log) => collected.snapshot.logs.push(log),
             Err(error) => {

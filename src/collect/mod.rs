@@ -38,7 +38,7 @@ use crate::wire::{self, Object};
 pub(crate) use clients::Logins;
 pub use clients::RejectedLogins;
 pub use data_loss::measure_data_loss;
-pub use deployments::read_deployments;
+pub use deployments::{read_deployed_on, read_deployments};
 pub use diagnostics::{Diagnostics, read_diagnostics};
 pub use members::probe_members;
 pub(crate) use members::{forget_timeouts, members};
@@ -564,8 +564,8 @@ pub fn not_found_message(
     ));
     for database in deployed_databases(snapshot) {
         let meta = &database.deployment.meta;
-        if meta.name == missing.0 && scope.covers(&meta.namespace) {
-            parts.push(database.describe());
+        if database.is_called(missing.as_str()) && scope.covers(&meta.namespace) {
+            parts.push(database.answer());
         }
     }
     Text::join(&parts, "; ")

@@ -9,14 +9,16 @@ use crate::analyze::diff::{self, Input, SetDiff};
 use crate::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES, group_by_links, group_by_objects};
 use crate::archive::{self, Documents};
 use crate::cluster::Cluster;
-use crate::collect::{Keep, ReadRequest, probe_members, read_cluster, read_specs};
+use crate::collect::{
+    Keep, ReadRequest, probe_members, read_cluster, read_deployments, read_specs,
+};
 use crate::failure::{Failure, FailureKind};
 use crate::model::{Manifests, Namespace, Resource, SetSpecs, Snapshot};
 use crate::phrase::{few, text};
 use crate::ui::Written;
 use crate::view::diff::DiffList;
 use crate::view::{self, json};
-use crate::{journal, wire};
+use crate::{advise, journal, wire};
 
 /// Without these, an object that is not found may exist.
 const REQUIRED: [Resource; 4] = [
@@ -25,6 +27,9 @@ const REQUIRED: [Resource; 4] = [
     Resource::Claims,
     Resource::Services,
 ];
+
+const NOT_COMPARED: &str =
+    "not compared: Secrets and ConfigMaps, such as a new password, and objects without data";
 
 /// Arguments of `diff`.
 #[derive(Clone, Debug, clap::Args)]
@@ -100,10 +105,12 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         .await?
     };
 
-    let diffs = compared.diffs(&args.manifests, criteria);
+    let mut diffs = compared.diffs(&args.manifests, criteria);
+    let container = args.probes.engine.container.as_deref();
+    advise::check_predictions(&compared.snapshot, criteria, container, &mut diffs);
     print(&diffs, args.output, context)?;
-    explain_gaps(&compared, context);
-    if diffs.iter().any(|set| set.problems().next().is_some()) {
+    explain_gaps(&compared, &diffs, context);
+    if !diff::is_safe(&diffs) {
         return Err(Failure::silent(FailureKind::Findings));
     }
     Ok(())
@@ -128,6 +135,7 @@ impl Compared {
                 .hint(super::change::RBAC_HINT));
         }
 
+        read_deployments(cluster, &request.scope, Keep::Nothing, &mut collected).await?;
         let others = select(&mut collected.snapshot, &manifests)?;
         let journals = context.namespaces.journal_namespace();
         journal::read_unfinished(
@@ -194,6 +202,9 @@ fn read_file(
         .claims
         .retain(|one| one.meta.namespace == namespace);
     snapshot.pdbs.retain(|one| one.meta.namespace == namespace);
+    if let Some(deployments) = &mut snapshot.deployments {
+        deployments.retain(|one| one.meta.namespace == namespace);
+    }
     group_by_objects(snapshot);
     group_by_links(snapshot, criteria);
     let others = select(snapshot, &manifests)?;
@@ -237,22 +248,25 @@ fn print(diffs: &[SetDiff], output: Option<Output>, context: &Context) -> Result
 }
 
 /// Says what was not compared, so that silence is not taken for safety.
-fn explain_gaps(compared: &Compared, context: &Context) {
+fn explain_gaps(compared: &Compared, diffs: &[SetDiff], context: &Context) {
     let Compared {
         namespace,
         snapshot,
         others,
         ..
     } = compared;
-    for gap in REQUIRED.iter().filter_map(|one| snapshot.gap(*one)) {
+    let read = REQUIRED.iter().chain([&Resource::Deployments]);
+    for gap in read.filter_map(|one| snapshot.gap(*one)) {
         context.ui.warn(&gap.to_string());
     }
-    if !snapshot.workloads.is_empty() {
+    if diffs.iter().any(|diff| diff.exists) {
+        context.ui.status(NOT_COMPARED);
         return;
     }
-    let message = text!("the manifests change no running StatefulSet of namespace {namespace}");
+    let message =
+        text!("nothing was compared: the manifests change no database of namespace {namespace}");
     if others.is_empty() {
-        context.ui.status(&message);
+        context.ui.warn(&message);
     } else {
         let hint = "check the name of the release";
         context

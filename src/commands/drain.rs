@@ -14,7 +14,7 @@ use super::plan_input::{PlanArgs, PlanInput};
 use super::promote::plan_promotion;
 use crate::analyze::{DEFAULT_MAX_LAG_BYTES, claims_left_on, volumes_on};
 use crate::cluster::{Cluster, ClusterError, Scope};
-use crate::collect::{Keep, ReadRequest, read_cluster};
+use crate::collect::{Keep, ReadRequest, read_cluster, read_deployed_on};
 use crate::execute::Interrupt;
 use crate::execute::preflight::Remaining;
 use crate::failure::{Failure, FailureKind};
@@ -110,6 +110,13 @@ pub(super) async fn drain(
         && change.applies_changes()
     {
         change.context.ui.warn(&failure.message);
+    }
+    for database in read_deployed_on(change.cluster, &command.scope, snapshot.clone(), node).await?
+    {
+        change.context.ui.warn(&text!(
+            "this database stays on {node}, and is down once its pod is evicted: {}",
+            database
+        ));
     }
     let plans = outline.plans().collect::<Vec<_>>();
     let blocked = outline.blocked();

@@ -131,7 +131,10 @@ impl PluginCommand {
             .change_args()
             .filter(|args| args.data_format().is_some())
             .cloned();
-        let result = Box::pin(self.dispatch(context)).await;
+        let result = match Box::pin(self.dispatch(context)).await {
+            Ok(()) => Ok(()),
+            Err(failure) => Err(names::look_in_deployments(failure, context).await),
+        };
         if let Some(args) = for_scripts {
             context.print_result(result.as_ref().err(), args.is_dry_run());
         }

@@ -5,10 +5,11 @@ use itertools::Itertools;
 
 use super::Context;
 use super::namespace_args::{KINDS, parse_names, parse_single_name};
+use crate::analyze::deployed_databases;
 use crate::cluster::{Cluster, Scope};
-use crate::collect::read_statefulsets;
+use crate::collect::{Keep, ReadRequest, read_cluster, read_deployments, read_statefulsets};
 use crate::failure::{Failure, FailureKind};
-use crate::model::{PodName, Workload, WorkloadName};
+use crate::model::{PodName, Snapshot, Workload, WorkloadName};
 use crate::phrase::{self, kubectl, text};
 
 /// Resolves a name that no database has: as a member, which is returned with its StatefulSet, or
@@ -90,7 +91,8 @@ async fn find(
             return Err(Failure::new(
                 FailureKind::Usage,
                 format!("{word} is not a pod of a StatefulSet"),
-            ));
+            )
+            .unknown_name(word));
         }
         return Ok((names, member));
     }
@@ -146,5 +148,36 @@ pub(super) async fn look_elsewhere(
             several.len(),
             kubectl("stateful status -A", &[])
         )),
+    }
+}
+
+/// Adds to the failure for an unknown name that it is a database in a Deployment, if it is one. An
+/// error on the way is only logged: the failure is complete without this.
+pub(super) async fn look_in_deployments(missing: Failure, context: &Context) -> Failure {
+    let Some(word) = missing.unknown_name.clone() else {
+        return missing;
+    };
+    let read = async {
+        let cluster = Cluster::connect(&context.connect).await?;
+        let request = ReadRequest::objects_of(context.namespaces.scope(&cluster));
+        let now = (context.now)();
+        let mut collected = read_cluster(&cluster, &request, Keep::Nothing, now, &|_| ()).await?;
+        read_deployments(&cluster, &request.scope, Keep::Nothing, &mut collected).await?;
+        Ok::<_, Failure>(collected.snapshot)
+    };
+    let snapshot = Box::pin(read).await.unwrap_or_else(|why| {
+        let why = why.message.without_flags();
+        context
+            .ui
+            .detail(&format!("Deployments are unknown ({why})"));
+        Snapshot::default()
+    });
+    let databases = deployed_databases(&snapshot);
+    match databases.iter().find(|database| database.is_called(&word)) {
+        Some(database) => Failure {
+            hints: vec![database.answer()],
+            ..missing
+        },
+        None => missing,
     }
 }

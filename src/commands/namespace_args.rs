@@ -142,6 +142,7 @@ fn parse_name(word: &str) -> Result<WorkloadName, Failure> {
                 FailureKind::Usage,
                 format!("{kind}/{name} is not a StatefulSet"),
             )
+            .unknown_name(word)
             .hint("pass a StatefulSet: NAME, sts/NAME or statefulset/NAME"));
         }
     };

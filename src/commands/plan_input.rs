@@ -1,7 +1,6 @@
 //! The StatefulSet that a command changes.
 
 use std::cell::Cell;
-use std::fmt::Display;
 use std::time::Duration;
 
 use super::Context;
@@ -19,9 +18,7 @@ use crate::engine::Places;
 use crate::execute::PROBE_TIMEOUT;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{JournalLocation, unfinished_recreations};
-use crate::model::{
-    DATABASE_ANNOTATION, Namespace, Obstacle, PodName, Snapshot, Workload, WorkloadName,
-};
+use crate::model::{Command, Namespace, Obstacle, PodName, Snapshot, Workload, WorkloadName};
 use crate::phrase::{kubectl, list, text};
 use crate::plan::{Plan, RequiredReads, RollingRestart, Timeout, WorkloadRef};
 use crate::planner::Situation;
@@ -222,11 +219,11 @@ impl PlanInput {
         snapshot: &'s Snapshot,
         criteria: &Criteria,
     ) -> Result<Situation<'s>, Failure> {
-        if let Some(set) = self.named(snapshot)
-            && let Some(database) = &set.database
-            && database.is_inferred
+        let sets = self.named(snapshot).map(|set| snapshot.database_of(set));
+        if let Some(sets) = sets
+            && let Some(confirmation) = Command::confirm_database(&sets)
         {
-            return Err(inferred_database(set, &snapshot.workloads));
+            return Err(inferred_database(&sets, &confirmation));
         }
         self.any_situation(snapshot, criteria)
     }
@@ -288,25 +285,14 @@ pub(super) fn keep_planned_sets(snapshot: &mut Snapshot, rolling: &RollingRestar
 }
 
 /// Locks and journals must cover the same StatefulSets in every state of the database.
-fn inferred_database(set: &Workload, sets: &[Workload]) -> Failure {
+fn inferred_database(sets: &[&Workload], confirmation: &Command) -> Failure {
     let names: Vec<&str> = sets.iter().map(|set| set.meta.name.as_str()).collect();
-    let template = format!(
-        "annotate statefulset{} -n {{}} --overwrite {DATABASE_ANNOTATION}={{}}",
-        " {}".repeat(names.len())
-    );
-    let namespace = &set.meta.namespace;
-    let database = set.database_name();
-    let words: Vec<&dyn Display> = names
-        .iter()
-        .map(|name| name as &dyn Display)
-        .chain([namespace as &dyn Display, &database])
-        .collect();
     let message = format!(
         "only their members report that StatefulSets {} are one database",
         list(&names)
     );
     Failure::refused(message)
-        .hint(text!("confirm that once: {}", kubectl(&template, &words)))
+        .hint(text!("confirm that once: {}", confirmation.line()))
         .hint("if they are separate databases, give each its own value")
 }
 
@@ -406,6 +392,7 @@ fn not_found(name: &WorkloadName, scope: &Scope) -> Failure {
         FailureKind::Usage,
         format!("statefulset/{name} not found{in_namespace}"),
     )
+    .unknown_name(name.as_str())
     .hint(text!(
         "{} lists the StatefulSets",
         kubectl("stateful status", &[])

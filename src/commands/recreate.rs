@@ -26,6 +26,10 @@ use crate::plan::{Plan, SetChange, WorkloadRef};
 use crate::planner::recreate::{self as planner, Recreate};
 use crate::view::{self, Screen};
 
+/// A rollback applies the old manifests, of which the API server then accepts all but the
+/// StatefulSet.
+const NO_ROLLBACK: &str = "upgrade without an automatic rollback (--atomic, --rollback-on-failure)";
+
 /// Arguments of `recreate`.
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "Examples:
@@ -95,6 +99,18 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         Box::pin(job.judge_upgrade()).await?;
     }
     Ok(())
+}
+
+/// Says what a rollback to the old manifests would do after the recreation.
+fn rollback_note(snapshot: &Snapshot, old: &Workload, new: &Workload) -> Text {
+    let lost = diff::lost_by_rollback(snapshot, old, new);
+    if lost.is_empty() {
+        return text!("afterwards, {NO_ROLLBACK}: it would fail on this StatefulSet");
+    }
+    text!(
+        "afterwards, {NO_ROLLBACK}: it would cut the clients of service/{} off",
+        few(&lost)
+    )
 }
 
 /// One call of `recreate`.
@@ -236,9 +252,11 @@ impl Job<'_> {
         }
         diffs.retain(|diff| !diff.findings.is_empty());
         if diffs.is_empty() {
-            context
-                .ui
-                .status("the API server now accepts the manifests: upgrade as usual");
+            context.ui.status(
+                "the StatefulSets have the immutable fields of the manifests now; the API server \
+                 has not seen their other objects",
+            );
+            context.ui.status(&format!("next, {NO_ROLLBACK}"));
             return Ok(());
         }
 
@@ -305,6 +323,7 @@ impl Job<'_> {
         let now = (context.now)();
         let mut plan = decision.into_plan(situation, &recreation, run_id(now), now);
         plan.probe_timeout = self.change.probe_timeout;
+        plan.interim_notes.push(rollback_note(snapshot, old, new));
         plan.interim_notes
             .extend(self.remaining_dangers(snapshot, specs, old, is_renaming));
         Ok(plan)

@@ -100,7 +100,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     read_deployments(&cluster, &scope, Keep::Objects, &mut collected).await?;
     probe_members(&cluster, &request, &mut collected, &report_progress).await;
     let diagnostics = if args.logs {
-        Diagnostics::WithOutput
+        Diagnostics::WithAllLogs
     } else {
         Diagnostics::Objects
     };

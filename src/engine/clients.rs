@@ -10,6 +10,9 @@
 //! memory USED LIMIT adjustable|fixed
 //! transaction-age NUMBER
 //! collation DATABASE RECORDED ACTUAL
+//! locks WAITING SECONDS [holder|suspect ID idle|active SECONDS USER]
+//! errors COUNTER NUMBER
+//! unreachable-worker DATABASE NODE GROUP HOST PORT
 //! ```
 
 use super::Engine;
@@ -90,6 +93,12 @@ pub enum Trouble<'a> {
     RewriteFailed,
     Wraparound,
     Collation,
+    /// The session with this ID holds a lock that others wait for.
+    Lock {
+        session: u64,
+    },
+    /// Shards have replicas, and there is no other node for them.
+    NoPlaceForReplicas,
 }
 
 /// A command for `exec`.
@@ -130,6 +139,55 @@ pub(crate) enum Observation<'a> {
         recorded: &'a str,
         actual: &'a str,
     },
+    /// `seconds` is the longest wait.
+    Locks {
+        waiting: u32,
+        seconds: u32,
+        blocker: Option<Blocker<'a>>,
+    },
+    /// A counter of the server's own failures that has recently risen.
+    Errors {
+        counter: &'a str,
+        number: u64,
+    },
+    UnreachableWorker(Worker<'a>),
+}
+
+/// The session that the longest wait for a lock is for.
+#[derive(Clone, Copy)]
+pub(crate) struct Blocker<'a> {
+    /// Otherwise the server does not report holders, and this is its oldest transaction.
+    pub(crate) is_certain: bool,
+    pub(crate) session: u64,
+    pub(crate) is_idle: bool,
+    /// The age of its transaction.
+    pub(crate) seconds: u32,
+    pub(crate) user: &'a str,
+}
+
+/// A row of `pg_dist_node` on a coordinator of Citus.
+#[derive(Clone, Copy)]
+pub(crate) struct Worker<'a> {
+    pub(crate) database: &'a str,
+    pub(crate) node: u32,
+    pub(crate) group: u32,
+    pub(crate) host: &'a str,
+    pub(crate) port: u16,
+}
+
+impl<'a> Blocker<'a> {
+    fn parse(words: &[&'a str]) -> Option<Self> {
+        let [kind, session, state, seconds, user] = *words else {
+            return None;
+        };
+        Some(Self {
+            is_certain: kind == "holder",
+            session: session.parse().ok()?,
+            is_idle: state == "idle",
+            seconds: seconds.parse().ok()?,
+            user,
+        })
+    }
 }
 
 impl<'a> Observation<'a> {
@@ -176,6 +234,24 @@ impl<'a> Observation<'a> {
                 recorded,
                 actual,
             },
+            ["locks", waiting, seconds, ref blocker @ ..] => Self::Locks {
+                waiting: waiting.parse().ok()?,
+                seconds: seconds.parse().ok()?,
+                blocker: Blocker::parse(blocker),
+            },
+            ["errors", counter, number] => Self::Errors {
+                counter,
+                number: number.parse().ok()?,
+            },
+            ["unreachable-worker", database, node, group, host, port] => {
+                Self::UnreachableWorker(Worker {
+                    database,
+                    node: node.parse().ok()?,
+                    group: group.parse().ok()?,
+                    host,
+                    port: port.parse().ok()?,
+                })
+            }
             _ => return None,
         })
     }

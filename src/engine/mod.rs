@@ -41,7 +41,7 @@ pub(crate) mod upgrade;
 pub(crate) mod voting_group;
 
 use crate::model::{
-    Answer, ContainerName, DumpMethod, Obstacle, Pod, PodName, Probe, ProbeOutput, Topology,
+    Answer, ContainerName, DumpMethod, Obstacle, Pod, PodName, Probe, ProbeOutput, Role, Topology,
     Verdict, Workload,
 };
 use crate::plan::EngineCheck;
@@ -316,7 +316,15 @@ impl Engine {
     pub fn read(&self, workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
         let mut topology = (self.read)(workload, pods, outputs);
         masking::mask_texts(&mut topology);
+        let is_replica = |pod: &&&Pod| {
+            let member = topology.member(&pod.name());
+            member.is_some_and(|member| member.role.value() == Some(&Role::Replica))
+        };
+        let replicas: Vec<&Pod> = pods.iter().filter(is_replica).copied().collect();
         for member in &mut topology.members {
+            let source = member.source.as_deref();
+            member.is_cascading =
+                source.is_some_and(|host| replicas.iter().any(|pod| pod.is_host(host)));
             if let Some(pod) = pods.iter().find(|pod| pod.meta.name == member.pod.0) {
                 member.configuration = configuration::read(outputs, pod);
             }

@@ -21,6 +21,8 @@ pub struct RebuildRequest<'a> {
     pub name: &'a PodName,
     /// The container of its server. That of another StatefulSet may have another name.
     pub container: &'a ContainerName,
+    /// Whether it is down already, and cannot start with its volumes.
+    pub is_absent: bool,
     /// All members that have a pod.
     pub servers: &'a [MemberServer],
 }
@@ -39,6 +41,8 @@ pub struct Rebuild {
     pub clone: Option<HelperTask>,
     /// What the plan says about these steps.
     pub note: Option<String>,
+    /// A step without which the started member may never pass its readiness probe.
+    pub admission: Option<Step>,
     /// Steps once the member is ready on its new volumes.
     pub after: Vec<Step>,
     /// Whether these give it the settings that the primary has in memory.

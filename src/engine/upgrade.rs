@@ -21,6 +21,8 @@ pub(crate) struct Upgrades {
     pub(crate) data_arguments: &'static [(&'static str, &'static str)],
     /// Whether the server refuses files of another user, even if its group may write to them.
     pub(crate) must_own_files: bool,
+    /// Whether its indexes depend on the collations of the image's C library.
+    pub(crate) sorts_with_libc: bool,
 }
 
 /// What happens when a server starts on the data of another.
@@ -117,6 +119,7 @@ impl Upgrades {
         default_directory: |_| None,
         data_arguments: &[],
         must_own_files: false,
+        sorts_with_libc: false,
     };
 
     /// The version of the server in an image, if its tag has that.

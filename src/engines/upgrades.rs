@@ -34,6 +34,7 @@ pub(super) const POSTGRES: Upgrades = Upgrades {
     },
     data_arguments: &[],
     must_own_files: true,
+    sorts_with_libc: true,
 };
 
 /// <https://dev.mysql.com/doc/refman/9.4/en/upgrade-paths.html>

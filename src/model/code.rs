@@ -191,6 +191,10 @@ pub enum Code {
     ReplayDelayed,
     /// A server has few or no connections left for clients.
     ConnectionsExhausted,
+    /// Sessions have been waiting for a lock for a long time.
+    SessionsBlocked,
+    /// A server that works keeps logging or counting an error.
+    ErrorsRepeat,
     /// A server rejects a password of its pod over the network.
     PasswordRejected,
     /// A server has little or no memory left for writes.
@@ -305,6 +309,8 @@ pub enum Code {
     CredentialsMissing,
     /// A server runs, but cannot be queried without a setting.
     SettingMissing,
+    /// Only the members report that several StatefulSets are one database.
+    DatabaseUnconfirmed,
     /// The user lacks the permissions that a failover would need.
     FailoverForbidden,
     /// A resource could not be read.
@@ -412,8 +418,12 @@ pub enum Variant {
     NodeReportedDown,
     /// Objects were not read because the user has permissions only in the namespace.
     OutsideNamespace,
+    /// The only data node cannot hold the replicas of its shards.
+    OnlyNode,
     /// A member has founded a cluster instead of joining the others.
     Founder,
+    /// A member has done so with an empty volume, and the others still list its former self.
+    StartedEmpty,
     /// The primaries are not known to have been one cluster: they may be independent servers.
     Independent,
     /// All members replicate from a server outside the database.

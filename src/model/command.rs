@@ -8,9 +8,9 @@ use itertools::Itertools;
 use serde::{Serialize, Serializer};
 
 use super::{
-    ClaimName, DATA_ACCEPTED_ANNOTATION, EARLY_ROUTE_ANNOTATION, FENCE_LABEL, HELPER_LABEL,
-    Namespace, NodeName, OUT_OF_SERVICE_TAINT, PodName, RETAINED_LABEL, TemplateEdit, Uid,
-    VolumeName, VolumeSource, WorkloadName, WritePause, keeper_name,
+    ClaimName, DATA_ACCEPTED_ANNOTATION, DATABASE_ANNOTATION, EARLY_ROUTE_ANNOTATION, FENCE_LABEL,
+    HELPER_LABEL, Namespace, NodeName, OUT_OF_SERVICE_TAINT, PodName, RETAINED_LABEL, TemplateEdit,
+    Uid, VolumeName, VolumeSource, Workload, WorkloadName, WritePause, keeper_name,
 };
 use crate::phrase::{CommandLine, Flags, Text, command, few, kubectl, quantity, text};
 
@@ -98,6 +98,10 @@ pub enum Request {
     /// Deletes the old volumes of a StatefulSet, and removes its holds and taints.
     Cleanup(WorkloadName),
     ScaleDown {
+        set: WorkloadName,
+        replicas: u32,
+    },
+    ScaleUp {
         set: WorkloadName,
         replicas: u32,
     },
@@ -207,6 +211,11 @@ pub enum Change {
         group: i64,
     },
     EditTemplate(WorkloadName, TemplateEdit),
+    /// Sets [`DATABASE_ANNOTATION`] on all StatefulSets of a database.
+    ConfirmDatabase {
+        sets: Vec<WorkloadName>,
+        name: String,
+    },
     /// Sets [`DATA_ACCEPTED_ANNOTATION`].
     AcceptData {
         set: WorkloadName,
@@ -246,6 +255,18 @@ impl Command {
 
     pub fn change(namespace: &Namespace, change: Change) -> Self {
         Call::Change(namespace.clone(), change).into()
+    }
+
+    /// The command that declares these StatefulSets as one database; `None` if objects do that
+    /// already.
+    pub fn confirm_database(sets: &[&Workload]) -> Option<Self> {
+        let first = sets.first()?;
+        let database = first.database.as_ref().filter(|one| one.is_inferred)?;
+        let confirmation = Change::ConfirmDatabase {
+            sets: sets.iter().map(|set| set.name()).collect(),
+            name: database.name.clone(),
+        };
+        Some(Self::change(&first.meta.namespace, confirmation))
     }
 
     /// What it does, in the imperative: for a place where it cannot be shown itself.
@@ -339,6 +360,7 @@ impl Request {
             Self::Rebuild(_) => "rebuild",
             Self::Cleanup(_) => "cleanup",
             Self::ScaleDown { .. } => "scale-down",
+            Self::ScaleUp { .. } => "scale-up",
             Self::Resize { .. } | Self::ResizeMemory { .. } => "resize",
             Self::Rollout { .. } | Self::FreezeRollout(_) => "rollout",
             Self::Debug { .. } => "debug",
@@ -376,6 +398,9 @@ impl Request {
             Self::Cleanup(set) => command("cleanup {}", &[set]),
             Self::ScaleDown { set, replicas } => {
                 command("scale-down {} --replicas {}", &[set, replicas])
+            }
+            Self::ScaleUp { set, replicas } => {
+                command("scale-up {} --replicas {}", &[set, replicas])
             }
             Self::Resize {
                 set,
@@ -450,6 +475,7 @@ impl Request {
             Self::Rebuild(pod) => format!("re-clone {pod}"),
             Self::Cleanup(set) => format!("clean up after earlier runs of {set}"),
             Self::ScaleDown { set, replicas } => format!("scale {set} down to {replicas}"),
+            Self::ScaleUp { set, replicas } => format!("scale {set} up to {replicas}"),
             Self::Resize { set, bytes, .. } => {
                 format!("resize the volumes of {set} to {}", quantity(*bytes))
             }
@@ -627,6 +653,11 @@ impl Change {
                 patch("statefulset", set, &json.to_string())
             }
             Self::EditTemplate(set, edit) => edit.arguments(set),
+            Self::ConfirmDatabase { sets, name } => format!(
+                "annotate statefulset {} --overwrite {DATABASE_ANNOTATION}={}",
+                sets.iter().map(|set| checked(set)).join(" "),
+                checked(name)
+            ),
             Self::AcceptData { set, until } => format!(
                 "annotate statefulset {} {DATA_ACCEPTED_ANNOTATION}={until} --overwrite",
                 checked(set)
@@ -671,6 +702,7 @@ impl Change {
         match self {
             Self::DeletePod(pod) | Self::ForceDeletePod(pod) => format!("delete {pod}"),
             Self::UnfencePod { pod, .. } => format!("remove the fence from pod/{pod}"),
+            Self::ConfirmDatabase { name, .. } => format!("confirm the StatefulSets of {name}"),
             Self::RestartProxy(_) => "restart the proxy".to_owned(),
             Self::CopyPod { to, .. } => format!("create {to}"),
             Self::LabelPod { pod, .. } => format!("restore the labels of {pod}"),

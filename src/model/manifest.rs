@@ -33,8 +33,10 @@ const FREE_MAPS: [&str; 4] = ["labels", "matchLabels", "annotations", "nodeSelec
 /// The objects that a user is about to apply. They have none of a kind that may be secret.
 #[derive(Clone, Debug, Default)]
 pub struct Manifests {
-    /// StatefulSets, Services, PDBs, NetworkPolicies and PVCs.
+    /// StatefulSets, Services, PDBs, NetworkPolicies, PVCs, and the Deployments that mount one.
     pub objects: Snapshot,
+    /// The names of all Deployments.
+    pub deployments: Vec<String>,
     /// The spec of each StatefulSet, by its name.
     pub specs: BTreeMap<String, SetSpec>,
     /// The `ports` of each Service as they are written, by its name.

@@ -80,7 +80,7 @@ pub use related_objects::{
     AddressList, AddressListKind, Autoscaler, EARLY_ROUTE_ANNOTATION, Endpoint, Event, Pdb,
     Service, ServicePort, WRITES_ANNOTATION,
 };
-pub use revision::{ChangedField, EarlierImage, Revision, TemplateDifference, is_other_program};
+pub use revision::{ChangedField, LastChange, Revision, TemplateDifference, is_other_program};
 pub use rules::{Allow, Rule};
 pub(crate) use saved::SavedCopy;
 pub use scheduling::{

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -95,45 +96,84 @@ fn startup(container: &Value) -> Vec<&Value> {
     .collect()
 }
 
-/// The revision in which the failing container of a pod had another image.
+/// A pod that becomes ready and fails again within this time has never worked.
+const FIRST_MOMENTS: SignedDuration = SignedDuration::from_secs(30);
+
+/// The longest round of a crash loop: the back-off of the kubelet, and an attempt.
+const CRASH_ROUND: SignedDuration = SignedDuration::from_mins(6);
+
+/// A pod that is created within this time of its revision was replaced for it.
+const ROLLOUT_TIME: SignedDuration = SignedDuration::from_hours(1);
+
+/// The change of the template since which a member has not worked.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct EarlierImage {
+pub struct LastChange {
     pub pod_uid: Uid,
-    /// The name of the revision.
+    /// The name of the revision before it.
     pub revision: String,
     pub number: u64,
-    pub image: String,
+    /// The images of that revision, by container.
+    pub images: BTreeMap<String, String>,
+    /// The fields of the pod's spec that it has changed, the images first.
+    pub differences: Vec<String>,
 }
 
-impl EarlierImage {
-    /// `None` if the template has changed again since the pod was created.
-    pub fn find(
-        set: &Workload,
-        pod: &Pod,
-        container: &ContainerName,
-        revisions: &[Revision],
-    ) -> Option<Self> {
-        let name = pod.revision()?;
-        if name != set.status.update_revision {
-            return None;
-        }
-        let own = revisions.iter().find(|revision| revision.name == name)?;
+impl LastChange {
+    /// Whether a pod has the current template, and has failed since its creation, while no other of
+    /// the `pods` of its StatefulSet works with that template.
+    pub fn is_suspected(set: &Workload, pod: &Pod, pods: &[&Pod], now: Timestamp) -> bool {
+        let is_updated = |pod: &Pod| pod.revision() == Some(&set.status.update_revision);
+        let works = |pod: &&Pod| is_updated(pod) && pod.is_ready() && pod.restarts() == 0;
+        let since = |kind| pod.condition(kind).and_then(|condition| condition.since);
+        let was_never_ready = !pod.is_ready()
+            && since("Ready")
+                .zip(since("PodScheduled").or(pod.meta.created))
+                .is_none_or(|(unready, started)| unready.duration_since(started) <= FIRST_MOMENTS);
+        // Without a readiness probe, a crashing container is ready for a moment at each start.
+        let has_always_crashed = pod.meta.created.is_some_and(|created| {
+            let rounds = i32::try_from(pod.restarts()).unwrap_or(i32::MAX);
+            rounds > 0 && now.duration_since(created) <= CRASH_ROUND.saturating_mul(rounds)
+        });
+        set.generation > 1
+            && is_updated(pod)
+            && !pods.iter().any(works)
+            && (was_never_ready || has_always_crashed)
+    }
 
-        // Later revisions than the current one were never ready. With OnDelete, it does not
-        // advance.
+    /// Compares the revision of a [suspected](Self::is_suspected) pod with the one before. `None`
+    /// if earlier pods may have worked with it, or only labels and annotations differ.
+    pub fn find(set: &Workload, pod: &Pod, revisions: &[Revision]) -> Option<Self> {
+        let own = revisions
+            .iter()
+            .find(|revision| Some(revision.name.as_str()) == pod.revision())?;
+        // The current revision advances once all pods are ready; with OnDelete, it does not.
         let was_ready = |revision: &Revision| {
             set.update != UpdateStrategy::OnDelete && revision.name == set.status.current_revision
         };
         let earlier = revisions
             .iter()
-            .filter(|revision| revision.image_of(container) != own.image_of(container))
+            .filter(|revision| revision.name != own.name)
             .max_by_key(|revision| (was_ready(revision), revision.number))?;
-        Some(Self {
+        let is_first_pod = (pod.meta.created.zip(own.created))
+            .is_none_or(|(pod, revision)| pod.duration_since(revision) <= ROLLOUT_TIME);
+        if !was_ready(earlier) && !is_first_pod {
+            return None;
+        }
+
+        let mut changes = template_changes(&earlier.template, &own.template);
+        changes.retain(|change| change.field != ChangedField::Metadata);
+        changes.sort_by(|left, right| left.field.cmp(&right.field));
+        let images = pod.containers.iter().filter_map(|container| {
+            let image = earlier.image_of(&container.name)?;
+            Some((container.name.to_string(), image.to_owned()))
+        });
+        (!changes.is_empty()).then(|| Self {
             pod_uid: pod.meta.uid.clone(),
             revision: earlier.name.clone(),
             number: earlier.number,
-            image: earlier.image_of(container)?.to_owned(),
+            images: images.collect(),
+            differences: changes.into_iter().map(|one| one.description).collect(),
         })
     }
 }
@@ -145,6 +185,7 @@ pub struct Revision {
     pub name: String,
     /// Its number, as `kubectl rollout history` shows it.
     pub number: u64,
+    pub created: Option<Timestamp>,
     /// The pod template. It may contain passwords, so it is never stored.
     pub template: Value,
 }
@@ -318,6 +359,7 @@ mod tests {
         Revision {
             name: "db-5f54".to_owned(),
             number: 2,
+            created: None,
             template: json!({"spec": {"containers": [container]}}),
         }
     }

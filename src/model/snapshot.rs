@@ -7,8 +7,8 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Attachment, Autoscaler, Claim, ContainerLog, ContainerName, CsiNode, Deployment, EarlierImage,
-    Endpoint, Event, Heartbeat, Known, Meta, Namespace, NetworkPolicy, Node, Obstacle, Oversized,
+    Attachment, Autoscaler, Claim, ContainerLog, ContainerName, CsiNode, Deployment, Endpoint,
+    Event, Heartbeat, Known, LastChange, Meta, Namespace, NetworkPolicy, Node, Obstacle, Oversized,
     Pdb, Pod, PodName, Service, StorageClass, StrandedPod, Uid, Volume, VolumeUsage, Workload,
     WritePause,
 };
@@ -59,7 +59,7 @@ pub struct Snapshot {
     /// The logs of members with a problem.
     pub logs: Vec<ContainerLog>,
     /// The previous images of members that fail.
-    pub earlier_images: Vec<EarlierImage>,
+    pub last_changes: Vec<LastChange>,
     /// The usage of volumes.
     pub usage: Vec<VolumeUsage>,
     /// The output of the engines' probes.
@@ -392,7 +392,7 @@ impl Snapshot {
             network_policies,
             events,
             logs,
-            earlier_images,
+            last_changes,
             usage,
             probes,
             runs,
@@ -423,7 +423,7 @@ impl Snapshot {
         self.network_policies.extend(network_policies);
         self.events.extend(events);
         self.logs.extend(logs);
-        self.earlier_images.extend(earlier_images);
+        self.last_changes.extend(last_changes);
         self.usage.extend(usage);
         self.probes.extend(probes);
         self.runs = self.runs.take().or(runs);
@@ -538,6 +538,8 @@ pub enum RunState {
     NeedsOverride {
         /// The command that returns the member to its data: `resume` or `undo`.
         command: &'static str,
+        /// The value of its flag `--volume`.
+        volume: &'static str,
     },
     /// It is a promotion that was abandoned, and no later one has removed its temporary settings.
     Abandoned {

@@ -176,9 +176,7 @@ impl Topology {
     /// cannot be queried may be well, and one that still sends changes is running.
     pub fn suggests_failover(&self) -> bool {
         let is_doubtful = |member: &Member| {
-            member.obstacle.is_some()
-                || member.rejects_login
-                || member.receiving == Some(Known::Value(true))
+            member.obstacle.is_some() || member.rejects_login || member.receives_from_primary()
         };
         let is_replica = |member: &Member| member.role == Known::Value(Role::Replica);
         self.members.iter().any(is_replica) && !self.members.iter().any(is_doubtful)
@@ -286,6 +284,9 @@ pub struct Member {
     /// The host from which it is configured to replicate, also while it is disconnected; `None` if
     /// the engine does not report one.
     pub source: Option<String>,
+    /// Whether its source is another replica, so that its connection shows nothing about a primary.
+    #[serde(skip)]
+    pub is_cascading: bool,
     /// Whether a server responds at its source that has another history than the primary.
     pub has_foreign_source: bool,
     /// The engine's name of its replication state: "streaming", "in archive recovery".
@@ -325,6 +326,9 @@ pub struct Member {
     /// `None` if the engine reports no limit.
     #[serde(skip)]
     pub connections: Option<Connections>,
+    /// The writes that it has refused as a replica since its start; 0 if it does not count them.
+    #[serde(skip)]
+    pub refused_writes: u64,
     /// The identifier of its data: members of one cluster have the same.
     pub system_id: Option<String>,
     /// The directory of its data, if the server reports that.
@@ -366,6 +370,11 @@ pub struct Member {
 }
 
 impl Member {
+    /// Whether it receives changes from a server that is not known to be a replica.
+    pub fn receives_from_primary(&self) -> bool {
+        self.receiving == Some(Known::Value(true)) && !self.is_cascading
+    }
+
     /// The directory in which its server keeps its data.
     pub fn directory(&self) -> Option<&str> {
         match &self.snapshot_file {
@@ -388,6 +397,7 @@ impl Member {
             lag: None,
             receiving: None,
             source: None,
+            is_cascading: false,
             has_foreign_source: false,
             replication: None,
             has_replication_error: false,
@@ -403,6 +413,7 @@ impl Member {
             configuration: None,
             sessions: Known::unknown(why),
             connections: None,
+            refused_writes: 0,
             system_id: None,
             data_directory: None,
             linked_directories: Vec::new(),

@@ -27,6 +27,8 @@ pub struct Deployment {
     pub replicas: u32,
     /// Whether an update stops the old pods first: the strategy `Recreate`.
     pub is_recreated: bool,
+    /// The labels of its pods.
+    pub labels: super::Labels,
     pub containers: Vec<ContainerSpec>,
     /// Its PVCs, each with the name of its volume.
     pub claims: Vec<(String, ClaimName)>,

@@ -1,6 +1,7 @@
 //! A progress line on standard error that is cleared at the end.
 
 use std::io;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
@@ -34,52 +35,75 @@ const MARGIN: u16 = 4;
 
 /// Standard error with a narrower width.
 #[derive(Debug)]
-struct Narrow(Term);
+struct Narrow {
+    term: Term,
+    /// The columns that were written to the line of the cursor.
+    column: AtomicUsize,
+}
+
+impl Narrow {
+    fn new(term: Term) -> Self {
+        Self {
+            term,
+            column: AtomicUsize::new(0),
+        }
+    }
+}
 
 impl TermLike for Narrow {
     fn width(&self) -> u16 {
-        self.0.size().1.saturating_sub(MARGIN)
+        self.term.size().1.saturating_sub(MARGIN)
     }
 
     fn move_cursor_up(&self, lines: usize) -> io::Result<()> {
-        self.0.move_cursor_up(lines)
+        self.term.move_cursor_up(lines)
     }
 
     fn move_cursor_down(&self, lines: usize) -> io::Result<()> {
-        self.0.move_cursor_down(lines)
+        self.term.move_cursor_down(lines)
     }
 
     fn move_cursor_right(&self, columns: usize) -> io::Result<()> {
-        self.0.move_cursor_right(columns)
+        self.term.move_cursor_right(columns)
     }
 
     fn move_cursor_left(&self, columns: usize) -> io::Result<()> {
-        self.0.move_cursor_left(columns)
+        self.term.move_cursor_left(columns)
     }
 
     fn write_line(&self, text: &str) -> io::Result<()> {
-        self.0.write_line(text)
+        self.column.store(0, Ordering::Relaxed);
+        self.term.write_line(text)
     }
 
     fn write_str(&self, text: &str) -> io::Result<()> {
-        self.0.write_str(text)
+        // indicatif fills each line with blanks, and leaves the line break to the terminal, which
+        // is wider than it was told.
+        let is_full = self.column.load(Ordering::Relaxed) >= usize::from(self.width());
+        if is_full && !text.is_empty() {
+            self.write_line("")?;
+        }
+        let width = console::measure_text_width(text);
+        self.column.fetch_add(width, Ordering::Relaxed);
+        self.term.write_str(text)
     }
 
     fn clear_line(&self) -> io::Result<()> {
-        self.0.clear_line()
+        self.column.store(0, Ordering::Relaxed);
+        self.term.clear_line()
     }
 
     fn flush(&self) -> io::Result<()> {
         // After a hangup every write fails, and indicatif would panic in the middle of a run. The
         // other methods only fill a buffer.
-        let _ = self.0.flush();
+        let _ = self.term.flush();
         Ok(())
     }
 }
 
 /// The place for all progress lines: databases that are changed at the same time have one each.
 pub(super) fn lines() -> MultiProgress {
-    MultiProgress::with_draw_target(ProgressDrawTarget::term_like(Box::new(Narrow(
+    MultiProgress::with_draw_target(ProgressDrawTarget::term_like(Box::new(Narrow::new(
         Term::buffered_stderr(),
     ))))
 }
@@ -136,7 +160,7 @@ impl Progress {
         let Some(Shown { bar, .. }) = &self.shown else {
             return;
         };
-        let columns = usize::from(Narrow(Term::stderr()).width()).saturating_sub(INDENT.len());
+        let columns = usize::from(Narrow::new(Term::stderr()).width()).saturating_sub(INDENT.len());
         let (template, first_columns) = match progress {
             Some(_) => (LINE_WITH_BAR, columns.saturating_sub(BAR_COLUMNS)),
             None => (LINE, columns),

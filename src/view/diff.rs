@@ -5,7 +5,7 @@ use serde::Serialize;
 use super::paragraph::{self, Paragraph};
 use super::style::{CRITICAL, DIM, HEADLINE, PLAIN, WARNING};
 use super::{Screen, json};
-use crate::analyze::diff::{Prediction, SetDiff};
+use crate::analyze::diff::{ObjectKind, Prediction, SetDiff, is_safe};
 use crate::model::Severity;
 use crate::phrase::count;
 
@@ -16,7 +16,7 @@ use crate::phrase::count;
 pub struct DiffList<'a> {
     api_version: &'static str,
     kind: &'static str,
-    /// Whether no StatefulSet has a critical finding or a warning.
+    /// Whether something that exists was compared, and nothing has a critical finding or a warning.
     safe: bool,
     items: &'a [SetDiff],
 }
@@ -26,7 +26,7 @@ impl<'a> DiffList<'a> {
         Self {
             api_version: json::API_VERSION,
             kind: "DiffList",
-            safe: items.iter().all(|set| set.problems().next().is_none()),
+            safe: is_safe(items),
             items,
         }
     }
@@ -39,22 +39,32 @@ pub fn diffs(diffs: &[SetDiff], screen: &Screen) -> String {
 }
 
 fn section(diff: &SetDiff, screen: &Screen) -> String {
-    let verdict = match diff.problems().count() {
-        0 if diff.findings.is_empty() => "no member is affected".to_owned(),
-        0 => "no problem found".to_owned(),
-        problems => count(problems, "problem"),
-    };
     let SetDiff {
+        kind,
         name,
         namespace,
         engine,
         ..
     } = diff;
+    let verdict = match diff.problems().count() {
+        0 if !diff.exists => "nothing to compare".to_owned(),
+        0 if *kind == ObjectKind::Deployment => {
+            "no problem with its PVC, image or Services".to_owned()
+        }
+        0 if diff.findings.is_empty() => "no change of its data, members or Services".to_owned(),
+        0 => "no problem with its data, members or Services".to_owned(),
+        problems => count(problems, "problem"),
+    };
+    let engine = if engine.is_empty() {
+        String::new()
+    } else {
+        format!(", {engine}")
+    };
     let mut out = String::new();
     Paragraph {
         prefix: "",
         prefix_style: PLAIN,
-        body: &format!("statefulset/{name} in {namespace}, {engine}: {verdict}"),
+        body: &format!("{kind}/{name} in {namespace}{engine}: {verdict}"),
         body_style: HEADLINE,
         indent: 2,
     }

@@ -297,7 +297,10 @@ pub fn next_steps(outline: &Outline, scope: &str, screen: &Screen) -> String {
         kubectl("drain {} --ignore-daemonsets", &[node]),
     );
     let status = kubectl(&format!("stateful status {scope} --wait"), &[]);
-    let wait = kubectl("uncordon {}", &[node]).and(status);
+    let mut wait = kubectl("uncordon {}", &[node]);
+    if !outline.databases.is_empty() {
+        wait = wait.and(status);
+    }
     let lines = [
         Some(others),
         (!outline.for_good).then_some(("afterwards", wait)),

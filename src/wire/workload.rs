@@ -159,14 +159,16 @@ impl Object for Deployment {
         if claims.is_empty() {
             return;
         }
+        let template = template(pods.metadata, pods.spec);
         snapshot
             .deployments
             .get_or_insert_default()
             .push(model::Deployment {
-                meta: self.metadata.unwrap_or_default().into(),
+                meta: self.metadata.unwrap_or_default().into_annotated(),
                 replicas: count(spec.replicas.unwrap_or(DEFAULT_REPLICAS)),
                 is_recreated: spec.strategy.unwrap_or_default().kind == "Recreate",
-                containers: template(None, pods.spec).containers,
+                labels: template.labels,
+                containers: template.containers,
                 claims,
             });
     }

@@ -522,9 +522,13 @@ fn closed_output_is_not_an_error() {
             output,
         ]);
         let outcome = home.finish(&mut bash);
+        let stderr = outcome.stderr();
+        let mut errors = stderr
+            .lines()
+            .filter(|line| !line.starts_with("databases "));
         assert_eq!(
-            (outcome.code(), outcome.stderr().as_str()),
-            (Some(0), ""),
+            (outcome.code(), errors.next()),
+            (Some(0), None),
             "-o {output}"
         );
     }

@@ -4,6 +4,7 @@
 //! `tests/cluster/cluster up --network-storage`, then `eval "$(tests/cluster/cluster env)" && cargo
 //! test --test live MODULE::TEST`. A test has its cluster to itself: most of them cordon or stop
 //! nodes. `LIVE_SCREENS=1` with `--nocapture` prints the screens of broken things, to be looked at.
+//! `LIVE_SNAPSHOTS=DIRECTORY` saves a snapshot of each trouble, from which `tests/cases` are made.
 #![expect(
     clippy::panic,
     clippy::print_stdout,
@@ -81,7 +82,10 @@ mod storage;
 mod thought;
 mod troubles;
 mod troubles_clients;
+mod troubles_clusters;
 mod troubles_data;
+mod troubles_replicas;
+mod troubles_servers;
 mod upgrades;
 mod vault;
 mod yugabytedb;

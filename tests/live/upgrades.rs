@@ -112,7 +112,7 @@ impl Release<'_> {
         self.namespace.type_line(line.expect("a command"));
 
         let diff = self.namespace.stateful(&["diff", "-f", &file]).ok();
-        assert!(diff.contains("no member is affected"), "{diff}");
+        assert!(diff.contains("no change of its data"), "{diff}");
         self.upgrade(values).ok();
     }
 }
@@ -144,10 +144,17 @@ fn upgrade_with(tool: &'static str) {
     assert_eq!(pods(namespace), before);
     namespace.until_field("pdb/db", "{.status.currentHealthy}", "3");
     namespace.stateful(&["status", "db", "--wait"]).ok();
+    proves("a refused upgrade is mended");
+
+    let helm = format!("{ROOT}/scripts/tool {tool} ");
+    let page =
+        include_str!("../../docs/tasks/upgrade-chart.md").replace("\nhelm ", &format!("\n{helm}"));
+    type_block(namespace, &page, "rollback db 1");
+    let selector = "{.spec.selector.matchLabels.app}";
+    assert_eq!(namespace.field("statefulset/db", selector), "db");
+    namespace.stateful(&["status", "db", "--wait"]).ok();
     let count = writer.end_without_loss();
-    proves(format!(
-        "a refused upgrade is mended; all {count} writes exist"
-    ));
+    proves(format!("the rollback has worked; all {count} writes exist"));
 }
 
 #[test]
@@ -325,7 +332,7 @@ fn type_block(namespace: &Namespace, page: &str, text: &str) -> String {
 
 /// The manifest of [`Single`] for another StatefulSet, without the Service of the clients.
 fn named(name: &str) -> String {
-    let manifest = Single::POSTGRES.manifest();
+    let manifest = Single::POSTGRES_OF_SHOP.manifest();
     let documents = manifest.split("\n---\n").filter(|document| {
         document.contains("kind: StatefulSet") || document.contains("clusterIP: None")
     });
@@ -344,7 +351,7 @@ fn postgres_gets_a_new_major_version_and_returns_as_the_book_says() {
     let page = include_str!("../../docs/tasks/postgres-major.md");
     let namespace = &Namespace::new("pg-major-book");
     load_image("postgres:15");
-    let database = Single::POSTGRES;
+    let database = Single::POSTGRES_OF_SHOP;
     database.start(
         namespace,
         &edited(&database.manifest(), &[("postgres:17", "postgres:15")]),
@@ -362,7 +369,8 @@ fn postgres_gets_a_new_major_version_and_returns_as_the_book_says() {
     namespace.refuses(&["rollout", "db"], &["postgres:17 cannot open the data"]);
     namespace.follow("db", "has a template with which no member starts");
 
-    namespace.start(&named("db17"), "db17", 1);
+    let no_database = ("env: [", "env: [{name: POSTGRES_DB, value: postgres}, ");
+    namespace.start(&edited(&named("db17"), &[no_database]), "db17", 1);
     for block in ["pg_terminate_backend", "pg_dumpall", "app=db17"] {
         type_block(namespace, page, block);
     }
@@ -381,7 +389,7 @@ fn postgres_gets_a_new_major_version_and_returns_as_the_book_says() {
 fn postgres_moves_to_another_chart_as_the_book_says() {
     let page = include_str!("../../docs/tasks/change-chart.md");
     let namespace = &Namespace::new("other-chart");
-    let database = Single::POSTGRES;
+    let database = Single::POSTGRES_OF_SHOP;
     // Another user, and another directory on the volume.
     let as_nobody = "securityContext: {runAsUser: 65534}\n      containers:";
     let changes = [("containers:", as_nobody), ("data/pgdata", "data/data")];
@@ -397,4 +405,10 @@ fn postgres_moves_to_another_chart_as_the_book_says() {
     type_block(namespace, page, "undo new");
     namespace.wait_for_ready_pods("db", 1);
     database.assert_serves(namespace, Single::PASSWORD);
+
+    for block in ["--chown", "app=new", "cleanup new"] {
+        type_block(namespace, page, block);
+    }
+    database.assert_serves(namespace, Single::PASSWORD);
+    assert_eq!(namespace.claims().len(), 1, "{:?}", namespace.claims());
 }

@@ -2,13 +2,15 @@
 
 use std::path::{Path, PathBuf};
 
-use super::{Input, Kind, Prediction, Releases, Running, Update};
+use super::{Input, Kind, Prediction, Releases, Running, Update, outside};
+use crate::analyze::deployed_databases;
+use crate::analyze::facts::route::{future_pod, suggests_reads};
 use crate::analyze::facts::upgrade::{Servers, short_image};
 use crate::engine::{Compatibility, Engine};
 use crate::engines;
 use crate::model::{
-    Call, Claim, ClaimName, Command, ContainerSpec, PodName, Request, SetSpec, Severity,
-    VolumeSource, Workload, mount_containing, renamed_templates,
+    Call, Claim, ClaimName, Command, ContainerSpec, Pod, PodName, Request, SetSpec, Severity,
+    Subject, VolumeSource, Workload, mount_containing, renamed_templates,
 };
 use crate::phrase::{few, kubectl, name_or_quote};
 
@@ -16,7 +18,7 @@ const UPGRADE_HINT: &str = "keep the image; a new version of the data needs the 
 
 /// A directory on a volume of a pod.
 #[derive(PartialEq, Eq)]
-struct Place {
+pub(super) struct Place {
     /// The PVC of the first member; `None` for a volume that has none.
     claim: Option<String>,
     /// The path on that volume.
@@ -25,7 +27,7 @@ struct Place {
 
 impl Place {
     /// Where a path of a container is.
-    fn of(set: &Workload, container: &ContainerSpec, path: &str) -> Self {
+    pub(super) fn of(set: &Workload, container: &ContainerSpec, path: &str) -> Self {
         let Some((volume, mount)) = mount_containing(&container.mounts, path) else {
             return Self {
                 claim: None,
@@ -44,7 +46,7 @@ impl Place {
         }
     }
 
-    fn describe(&self) -> String {
+    pub(super) fn describe(&self) -> String {
         match &self.claim {
             Some(claim) if self.path == Path::new("/") => format!("pvc/{claim}"),
             Some(claim) => {
@@ -95,7 +97,12 @@ pub(super) fn predict(update: &Update<'_>) -> Vec<Prediction> {
             moved.options.truncate(1);
         }
     }
-    findings.extend(check_image(update, &servers, new_server));
+    findings.extend(check_image(
+        running.engine,
+        old.into(),
+        &servers,
+        new_server,
+    ));
     findings.extend(check_user(update, &servers));
     findings
 }
@@ -263,11 +270,10 @@ fn starts_empty(update: &Update<'_>, from: &Place, to: &Place) -> Prediction {
     }
     let finding = finding.option("keep the volume and the directory in the manifests", None);
     match &from.claim {
-        Some(claim) if to.claim.is_some() && running.engine.data_format.is_some() => finding
-            .option(
-                "or upgrade, and move the data there before a client writes",
-                adopt(new, claim),
-            ),
+        Some(claim) if to.claim.is_some() && can_adopt(running.engine, new) => finding.option(
+            "or upgrade, and move the data there before a client writes",
+            adopt(new, claim),
+        ),
         Some(_) | None => finding,
     }
 }
@@ -282,14 +288,29 @@ fn adopt(set: &Workload, claim: &str) -> Command {
     Command::plugin(&set.meta.namespace, request)
 }
 
-fn check_image(
-    update: &Update<'_>,
+pub(super) fn check_image(
+    engine: &Engine,
+    subject: Subject,
     servers: &Servers<'_>,
     new: &ContainerSpec,
 ) -> Option<Prediction> {
     let image = short_image(&new.image);
-    let finding = |severity, kind, message| Prediction::new(severity, kind, update.old, message);
+    let finding = |severity, kind, message| Prediction::new(severity, kind, subject, message);
+    let has_musl = |server: &ContainerSpec| short_image(&server.image).contains("alpine");
+    let changes_libc = servers
+        .first()
+        .is_some_and(|old| has_musl(old) != has_musl(new));
     Some(match servers.with_image(&new.image) {
+        Compatibility::Compatible if changes_libc && engine.upgrades.sorts_with_libc => finding(
+            Severity::Warning,
+            Kind::SortsDifferently,
+            format!("{image} has another C library, which sorts text differently"),
+        )
+        .details(["queries may miss rows, and unique indexes may admit duplicates".to_owned()])
+        .option(
+            "keep the flavour of the image, or run REINDEX before clients return",
+            None,
+        ),
         Compatibility::Compatible => return None,
         Compatibility::OneWay => finding(
             Severity::Note,
@@ -305,7 +326,7 @@ fn check_image(
         .option(UPGRADE_HINT, None),
         Compatibility::Unknown(why) => {
             // Without rules for a system, no tag would end the warning.
-            let severity = if update.running.engine.upgrades.images.is_empty() {
+            let severity = if engine.upgrades.images.is_empty() {
                 Severity::Note
             } else {
                 Severity::Warning
@@ -344,33 +365,23 @@ fn check_user(update: &Update<'_>, servers: &Servers<'_>) -> Option<Prediction> 
 
 /// The PVCs of a pod template that Helm has created, and deletes.
 pub(super) fn deleted_claims(running: &Running<'_>) -> Vec<Prediction> {
-    let Input {
-        manifests,
-        snapshot,
-        ..
-    } = running.input;
-    let is_kept = |name: &str| {
-        let mut claims = manifests.objects.claims.iter();
-        claims.any(|claim| claim.meta.name == name)
-    };
-    let deleted = snapshot.claims.iter().filter(|claim| {
-        let release = claim.release.as_deref();
+    let claims = running.input.snapshot.claims.iter();
+    let deleted = claims.filter(|claim| {
         running.old.has_plain_claim(&claim.meta.name)
-            && release.is_some_and(|release| running.releases.0.contains(release))
-            && !is_kept(&claim.meta.name)
+            && running.releases.delete(claim, running.input.manifests)
     });
+    deleted.map(deleted_claim).collect()
+}
 
-    let predict = |claim: &Claim| {
-        let name = claim.name();
-        let message = format!("Helm DELETES pvc/{name}, which the manifests no longer have");
-        let keep = kubectl(
-            "annotate pvc {} helm.sh/resource-policy=keep -n {}",
-            &[&name, &claim.meta.namespace],
-        );
-        Prediction::new(Severity::Critical, Kind::PvcDeleted, &name, message)
-            .option("keep it", Command::from(Call::Line(keep)))
-    };
-    deleted.map(predict).collect()
+pub(super) fn deleted_claim(claim: &Claim) -> Prediction {
+    let name = claim.name();
+    let message = format!("Helm DELETES pvc/{name}, which the manifests no longer have");
+    let keep = kubectl(
+        "annotate pvc {} helm.sh/resource-policy=keep -n {}",
+        &[&name, &claim.meta.namespace],
+    );
+    Prediction::new(Severity::Critical, Kind::PvcDeleted, &name, message)
+        .option("keep it", Command::from(Call::Line(keep)))
 }
 
 /// A StatefulSet that does not exist yet may replace one of another name.
@@ -416,22 +427,47 @@ pub(super) fn of_new_set(
             && (releases.own(&old.meta) || takes_clients(old))
     };
     let mut replaced = snapshot.workloads.iter().filter(is_replaced);
-    let Some((old, claim)) = replaced.find_map(|old| Some((old, first_claims(old).pop()?))) else {
+    let set = replaced.find_map(|old| Some((old.display(), first_claims(old).pop()?)));
+    let deployment = || {
+        let databases = deployed_databases(snapshot);
+        let old = databases.iter().find(|old| {
+            outside::is_deleted(input, releases, old.deployment)
+                && outside::engine_of(input, old.deployment).name == engine.name
+        })?;
+        let name = format!("deployment/{}", old.deployment.meta.name);
+        Some((name, old.claim.to_string()))
+    };
+    let is_set = set.is_some();
+    let Some((old, claim)) = set.or_else(deployment) else {
         return note("it is new: no StatefulSet has this name".to_owned());
     };
 
-    let message = format!("it starts EMPTY in the place of {}", old.display());
-    let finding = Prediction::new(Severity::Critical, Kind::StartsEmpty, new, message)
-        .details([format!("the data is on pvc/{claim}")])
-        .option(
-            "keep the name in the manifests, as with fullnameOverride",
-            None,
-        );
-    if engine.data_format.is_none() {
-        return finding;
+    let message = format!("it starts EMPTY in the place of {old}");
+    let mut finding = Prediction::new(Severity::Critical, Kind::StartsEmpty, new, message)
+        .details([format!("the data is on pvc/{claim}")]);
+    if is_set {
+        let action = "keep the name in the manifests, as with fullnameOverride";
+        finding = finding.option(action, None);
     }
-    finding.option(
-        "or upgrade, and give it the data before a client writes",
-        adopt(new, &claim),
-    )
+    if suggests_reads(&new.meta.name) {
+        finding.option("it must get its data from the new primary", None)
+    } else if can_adopt(engine, new) {
+        let action = "after the upgrade, give it the data before a client writes";
+        finding.option(action, adopt(new, &claim))
+    } else {
+        finding.option(
+            "dump the data before the upgrade, and restore it afterwards",
+            None,
+        )
+    }
+}
+
+/// Whether `adopt` gives the first member of a StatefulSet other data without an override. Its
+/// replicas or Sentinels would keep the empty database.
+fn can_adopt(engine: &Engine, set: &Workload) -> bool {
+    let pod = Pod {
+        containers: set.template.containers.clone(),
+        ..future_pod(set, &first_member(set))
+    };
+    engine.data_format.is_some() && set.replicas == 1 && !engines::runs_sentinel(&pod)
 }

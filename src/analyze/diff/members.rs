@@ -3,10 +3,10 @@
 use super::{Kind, Prediction, Running, Update};
 use crate::analyze::facts::upgrade::short_image;
 use crate::model::{
-    Call, Change, ChangedField, ClaimPolicy, Command, MAX_MEMBERS, PodName, Request, Severity,
-    TemplateDifference, UpdateStrategy, Workload, new_labels,
+    Allow, Change, ChangedField, ClaimPolicy, Command, MAX_MEMBERS, ObjectionKind, PodName,
+    Request, Severity, TemplateDifference, UpdateStrategy, Verb, Workload, new_labels,
 };
-use crate::phrase::{agree, few, kubectl};
+use crate::phrase::{agree, few};
 
 /// The most differences of a pod template that are listed.
 const SHOWN_CHANGES: usize = 2;
@@ -92,13 +92,13 @@ fn added(update: &Update<'_>, new: &Workload) -> Option<Prediction> {
     if new.first_ordinal != old.first_ordinal || !update.running.engine.addition.is_verified {
         return Some(finding);
     }
-    let scale_up = kubectl(
-        "stateful scale-up {} --replicas {} -n {}",
-        &[&old.meta.name, &new.replicas, &old.meta.namespace],
-    );
+    let request = Request::ScaleUp {
+        set: old.name(),
+        replicas: new.replicas,
+    };
     Some(finding.option(
         "before the upgrade, let each one join and sync",
-        Command::from(Call::Line(scale_up)),
+        update.running.plugin(request),
     ))
 }
 
@@ -124,6 +124,10 @@ fn restarted(update: &Update<'_>, new: &Workload) -> Option<Prediction> {
         let finding = note("the pod template changes, but no pod restarts by itself".to_owned());
         let action = "after the upgrade, restart them by roles";
         return Some(finding.details(changes).option(action, rollout));
+    }
+
+    if let Some(loss) = loses_data(running, &restarted) {
+        return Some(loss.details(changes));
     }
 
     let is_alone = running.input.snapshot.database_of(old).len() == 1 && old.replicas == 1;
@@ -161,6 +165,32 @@ fn restarted(update: &Update<'_>, new: &Workload) -> Option<Prediction> {
             freeze,
         )
     })
+}
+
+/// The controller replaces a pod even if `restart` would refuse that, because its data ends with it.
+fn loses_data(running: &Running<'_>, restarted: &[PodName]) -> Option<Prediction> {
+    let rows = running.rows.iter();
+    let mut rows = rows.filter(|row| restarted.contains(&row.pod));
+    let (pod, objection) = rows.find_map(|row| {
+        let mut objections = row.objections.iter();
+        let loss = objections.find(|one| {
+            one.rule.allow() == Some(Allow::DataLoss) && one.kind == ObjectionKind::Permanent
+        })?;
+        Some((&row.pod, loss))
+    })?;
+    let message = format!("{pod} restarts, and LOSES data: {}", objection.reason);
+    let status = Command::read(
+        Verb::Status,
+        "{} -n {}",
+        &[&running.old.meta.name, &running.old.meta.namespace],
+    );
+    let finding = Prediction::new(
+        Severity::Critical,
+        Kind::RestartLosesData,
+        running.old,
+        message,
+    );
+    Some(finding.option("before the upgrade, see how to save it", status))
 }
 
 /// The new images, and the first of the other changes. Charts change labels with each version.

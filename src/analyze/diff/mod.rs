@@ -3,6 +3,7 @@
 //! ```text
 //! fields    what the API server rejects
 //! data      whether each member finds its data, and can open it
+//! outside   the same for PVCs and databases that belong to no StatefulSet
 //! members   who is removed, added and restarted
 //! services  whether the clients keep the primary
 //! rules     what `status` would newly report
@@ -11,6 +12,7 @@
 mod data;
 mod fields;
 mod members;
+mod outside;
 mod rules;
 mod services;
 
@@ -18,15 +20,16 @@ use std::collections::BTreeSet;
 
 use serde::Serialize;
 
+use super::facts::Row;
 use super::{Analysis, Criteria};
 use crate::engine::Engine;
 use crate::engines;
 use crate::model::{
-    Call, Command, Manifests, Meta, Namespace, Pod, PodName, RELEASE_ANNOTATION, Remedy, Request,
-    SetSpec, SetSpecs, Severity, Snapshot, Subject, Topology, Workload, WorkloadName,
+    Call, Claim, Command, Manifests, Meta, Namespace, Pod, PodName, RELEASE_ANNOTATION, Remedy,
+    Request, SetSpec, SetSpecs, Severity, Snapshot, Subject, Topology, Workload, WorkloadName,
 };
 use crate::phrase::{CommandLine, Text, command};
-pub use services::needs_new_labels;
+pub use services::{lost_by_rollback, needs_new_labels};
 
 /// The manifests, and what they are compared with.
 pub struct Input<'a> {
@@ -42,13 +45,27 @@ pub struct Input<'a> {
     pub criteria: &'a Criteria,
 }
 
-/// What the manifests do to one StatefulSet.
+/// The kinds of objects that have a [`SetDiff`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, strum::Display)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "lowercase")]
+#[strum(serialize_all = "lowercase")]
+pub enum ObjectKind {
+    StatefulSet,
+    Deployment,
+    Pvc,
+}
+
+/// What the manifests do to one StatefulSet, to a database in a Deployment, or to a PVC of neither.
 #[derive(Clone, Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SetDiff {
     pub namespace: Namespace,
+    pub kind: ObjectKind,
     pub name: WorkloadName,
-    /// The engine with its version, as `status` shows it.
+    /// Whether it exists in the cluster. Otherwise nothing was compared for it.
+    pub exists: bool,
+    /// The engine with its version, as `status` shows it; empty for a PVC.
     pub engine: String,
     /// The most severe first.
     pub findings: Vec<Prediction>,
@@ -60,6 +77,12 @@ impl SetDiff {
         let findings = self.findings.iter();
         findings.filter(|finding| finding.severity != Severity::Note)
     }
+}
+
+/// Whether something that exists was compared, and nothing has a problem.
+pub fn is_safe(diffs: &[SetDiff]) -> bool {
+    diffs.iter().any(|diff| diff.exists)
+        && diffs.iter().all(|diff| diff.problems().next().is_none())
 }
 
 /// One consequence of the manifests.
@@ -88,6 +111,9 @@ pub enum Kind {
     CannotOpenData,
     CompatibilityUnknown,
     ConvertsData,
+    SortsDifferently,
+    RestartLosesData,
+    DeploymentDeleted,
     MembersRemoved,
     MembersAdded,
     PvcDeleted,
@@ -148,6 +174,7 @@ pub fn diff(input: &Input<'_>) -> Vec<SetDiff> {
                 pods: input.snapshot.pods_of(&[old]),
                 engine: engines::recognise(old, input.criteria.engine.as_deref()).0,
                 topology: &database.topology,
+                rows: &facts.rows,
             };
             let mut findings = running.predict();
             if !findings.iter().any(|one| one.is(Kind::StatefulsetDeleted)) {
@@ -166,12 +193,17 @@ pub fn diff(input: &Input<'_>) -> Vec<SetDiff> {
         }
     }
 
+    diffs.extend(outside::diff(input, releases));
+
     for new in &input.manifests.objects.workloads {
         let mut running = input.snapshot.workloads.iter();
         if running.all(|old| old.meta.name != new.meta.name) {
             let (engine, recognised) = engines::recognise(new, input.criteria.engine.as_deref());
             let finding = data::of_new_set(input, releases, engine, new);
-            diffs.push(section(new, recognised.title, vec![finding]));
+            diffs.push(SetDiff {
+                exists: false,
+                ..section(new, recognised.title, vec![finding])
+            });
         }
     }
     diffs
@@ -181,7 +213,9 @@ fn section(set: &Workload, engine: String, mut findings: Vec<Prediction>) -> Set
     findings.sort_by_key(|finding| finding.severity);
     SetDiff {
         namespace: set.meta.namespace.clone(),
+        kind: ObjectKind::StatefulSet,
         name: set.name(),
+        exists: true,
         engine,
         findings,
     }
@@ -196,12 +230,21 @@ impl Releases<'_> {
         let release = object.annotations.get(RELEASE_ANNOTATION);
         release.is_some_and(|release| self.0.contains(release.as_str()))
     }
+
+    /// Whether Helm deletes a PVC, because it has created it and the manifests lack it.
+    fn delete(&self, claim: &Claim, manifests: &Manifests) -> bool {
+        let mut kept = manifests.objects.claims.iter();
+        let release = claim.release.as_deref();
+        release.is_some_and(|release| self.0.contains(release))
+            && kept.all(|kept| kept.meta.name != claim.meta.name)
+    }
 }
 
 fn releases<'a>(manifests: &'a Manifests, snapshot: &'a Snapshot) -> Releases<'a> {
     // `helm template --show-only` prints a part of a release.
     let objects = &manifests.objects;
-    if !manifests.is_from_helm || objects.services.is_empty() || objects.workloads.is_empty() {
+    let has_workload = !objects.workloads.is_empty() || !manifests.deployments.is_empty();
+    if !manifests.is_from_helm || objects.services.is_empty() || !has_workload {
         return Releases(BTreeSet::new());
     }
     let sets = snapshot.workloads.iter().map(|set| &set.meta);
@@ -236,6 +279,7 @@ struct Running<'a> {
     pods: Vec<&'a Pod>,
     engine: &'static Engine,
     topology: &'a Topology,
+    rows: &'a [Row],
 }
 
 /// A StatefulSet with its next version.

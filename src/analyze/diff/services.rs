@@ -4,7 +4,7 @@
 use super::{Kind, Prediction, Running};
 use crate::analyze::facts::route::gives_names;
 use crate::model::{
-    Labels, Manifests, Pod, Request, Service, Severity, Subject, Workload, label_changes,
+    Labels, Manifests, Pod, Request, Service, Severity, Snapshot, Subject, Workload, label_changes,
     relabelled,
 };
 use crate::phrase::few;
@@ -25,6 +25,17 @@ pub fn needs_new_labels(manifests: &Manifests, old: &Workload, new: &Workload) -
         is_in(after) && !is_in(before)
     };
     manifests.objects.services.iter().any(is_waiting)
+}
+
+/// The Services whose present selectors would miss the pods of the new template.
+pub fn lost_by_rollback(snapshot: &Snapshot, old: &Workload, new: &Workload) -> Vec<String> {
+    let pods = snapshot.pods_of(&[old]);
+    let is_lost = |service: &&Service| {
+        pods.iter()
+            .any(|pod| service.selects(pod) && !service.selects_labels(&next_labels(old, new, pod)))
+    };
+    let lost = snapshot.services.iter().filter(is_lost);
+    lost.map(|service| service.meta.name.clone()).collect()
 }
 
 /// `new` is the next version of the StatefulSet, or the StatefulSet itself.

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use super::context::DatabaseContext;
 use super::index::Index;
 use super::members;
-use crate::analyze::{Criteria, POD_NAME_LABEL};
+use crate::analyze::{Criteria, POD_NAME_LABEL, is_primary_label, is_replica_label};
 use crate::engines;
 use crate::model::{
     DATABASE_ANNOTATION, Database, Pod, Role, Service, Snapshot, Topology, Uid, Workload,
@@ -100,8 +100,9 @@ pub fn group_by_links(snapshot: &mut Snapshot, criteria: &Criteria) {
     add_service_names(snapshot);
 }
 
-/// The `others` that may have the replicas which a primary of the snapshot lists without a pod.
-/// MySQL lists a replica only by its ID, so nothing but the answer of that replica relates the two.
+/// The `others` that may have replicas of a primary of the snapshot, where nothing but the answer of
+/// that replica relates the two: MySQL lists a replica only by its ID, and no primary lists one
+/// that is disconnected.
 pub fn possible_followers(
     snapshot: &Snapshot,
     others: &[Workload],
@@ -126,9 +127,24 @@ pub fn possible_followers(
         let is_anonymous = (topology.members.iter()).all(|one| one.follower_addresses.is_empty());
         if is_anonymous && strangers.is_some_and(|names| !names.is_empty()) {
             found.extend(alike.iter().map(|set| set.meta.uid.clone()));
+        } else if topology.members.len() == 1 && topology.primaries().count() == 1 {
+            let related = alike.iter().filter(|other| is_related(own, other));
+            found.extend(related.map(|set| set.meta.uid.clone()));
         }
     }
     found
+}
+
+/// Whether two StatefulSets are worth a query to find out if they are one database: `db` and
+/// `db-read`, or two of one application.
+fn is_related(one: &Workload, other: &Workload) -> bool {
+    let names = [one.meta.name.as_str(), other.meta.name.as_str()];
+    let has_same = |key: &&str| {
+        let value = one.template.labels.get(*key);
+        value.is_some() && value == other.template.labels.get(*key)
+    };
+    !common_start(names.into_iter()).is_empty()
+        || ["app.kubernetes.io/instance", "app"].iter().any(has_same)
 }
 
 /// One annotation does not separate members that replicate from each other: the other one may just
@@ -201,9 +217,15 @@ fn evidence_of(set: &Workload) -> Vec<((&'static str, String), Evidence)> {
     let chart = ["helm.sh/chart", "chart"]
         .iter()
         .find_map(|key| label(&[key]).or(set.meta.labels.get(*key)));
+    // Without a chart, only the roles show that these are the parts of one installation.
+    let has_role = set
+        .template
+        .labels
+        .iter()
+        .any(|(key, value)| is_primary_label(key, value) || is_replica_label(key, value));
     let release = label(&["app.kubernetes.io/instance", "release"])
         .zip(label(&["app.kubernetes.io/name", "app"]))
-        .filter(|_| chart.is_some())
+        .filter(|_| chart.is_some() || has_role)
         .map(|(release, name)| {
             (
                 release,
@@ -214,7 +236,14 @@ fn evidence_of(set: &Workload) -> Vec<((&'static str, String), Evidence)> {
                 },
             )
         })
-        .map(|(release, name)| evidence(format!("Helm release {release}"), name, None));
+        .map(|(release, name)| {
+            let kind = if chart.is_some() {
+                "Helm release"
+            } else {
+                "instance"
+            };
+            evidence(format!("{kind} {release}"), name, None)
+        });
     [cluster, owner, service, release]
         .into_iter()
         .flatten()

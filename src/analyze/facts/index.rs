@@ -324,12 +324,16 @@ impl<'a> Index<'a> {
 
     /// The last lines of a container, if they were read. Only a few containers have them.
     pub(crate) fn log(&self, pod: &Pod, container: &ContainerName) -> Option<&'a Quote> {
-        let log = self
-            .snapshot
-            .logs
-            .iter()
-            .find(|log| log.pod_uid == pod.meta.uid && log.container == *container)?;
+        let mut logs = self.snapshot.logs.iter().filter(|log| log.since.is_none());
+        let log = logs.find(|log| log.pod_uid == pod.meta.uid && log.container == *container)?;
         Some(&log.text)
+    }
+
+    /// The recent lines of the server in a pod that works, and the time at which they begin.
+    pub(crate) fn recent_log(&self, pod: &Pod) -> Option<(&'a Quote, jiff::Timestamp)> {
+        let logs = self.snapshot.logs.iter();
+        logs.filter(|log| log.pod_uid == pod.meta.uid)
+            .find_map(|log| Some((&log.text, log.since?)))
     }
 
     pub(crate) fn classes(&self) -> &'a [StorageClass] {

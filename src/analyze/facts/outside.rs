@@ -14,11 +14,16 @@ use crate::model::{
 };
 use crate::phrase::{Flags, Text, kubectl, text};
 
+/// What this program does for a database in a Deployment.
+pub(crate) const WAY_OUT: &str = "of a Deployment, `status` and `diff` read the objects, and no \
+    command changes it; `adopt` moves its data to a StatefulSet: docs/commands/adopt.md, \"From a \
+    Deployment to a StatefulSet\"";
+
 /// A Deployment whose database server mounts a PVC.
 pub(crate) struct DeployedDatabase<'a> {
     pub(crate) deployment: &'a Deployment,
-    container: &'a ContainerSpec,
-    claim: &'a ClaimName,
+    pub(crate) container: &'a ContainerSpec,
+    pub(crate) claim: &'a ClaimName,
     risk: Option<SecondServer>,
 }
 
@@ -90,6 +95,21 @@ impl<'a> DeployedDatabase<'a> {
         }
     }
 
+    /// Whether a user means it by a word: its name, perhaps with a kind, or that of its pod.
+    pub(crate) fn is_called(&self, word: &str) -> bool {
+        let name = word.rsplit('/').next().unwrap_or(word);
+        let suffix = name.strip_prefix(self.deployment.meta.name.as_str());
+        // The name of a pod ends with a hash of its template, and five random letters.
+        suffix.is_some_and(|suffix| {
+            suffix.is_empty() || suffix.starts_with('-') && suffix.split('-').count() == 3
+        })
+    }
+
+    /// The answer to a command that was meant for it.
+    pub(crate) fn answer(&self) -> Text {
+        text!("{}; {WAY_OUT}", self.describe())
+    }
+
     /// Names it, with its risk and what to do.
     pub(crate) fn describe(&self) -> Text {
         let name = &self.deployment.meta.name;
@@ -100,7 +120,7 @@ impl<'a> DeployedDatabase<'a> {
             self.claim
         );
         match self.risk {
-            None => text!("{runs}; only StatefulSets are examined"),
+            None => text!("{runs}, and its server is not examined"),
             Some(SecondServer::Always) => text!(
                 "{runs} in {} pods, which corrupt each other's files; stop the clients, dump each \
                  server, and then run {}",

@@ -13,10 +13,10 @@ use super::workload::nodes;
 use super::{evidence, network};
 use crate::analyze::facts::context::{ClaimContext, DatabaseContext, OrdinalContext, SetContext};
 use crate::analyze::facts::leadership::is_receiving;
-use crate::analyze::facts::{revisions, role_reset, state};
+use crate::analyze::facts::{role_reset, state};
 use crate::model::{
-    Call, Change, Code, Command, Finding, Form, Known, Node, NodeName, Phase, PodManagement,
-    PodName, Remedy, Request, Role, Severity, Subject, Topology, Variant, Verb,
+    Call, Change, Code, Command, Finding, Form, Known, Member, Node, NodeName, Phase,
+    PodManagement, PodName, Remedy, Request, Role, Severity, Subject, Topology, Variant, Verb,
 };
 use crate::{engines, phrase};
 use strum::VariantArray;
@@ -318,6 +318,7 @@ pub(crate) fn apply<'a>(
         around.offer_shell(finding);
         if let Some(member) = around.troubled() {
             member.offer_replacement(finding);
+            member.offer_return(finding);
         }
         let may_return =
             |ordinal| role_reset::may_return_as_primary(database, around.set, topology, ordinal);
@@ -506,6 +507,18 @@ impl<'s, 'a> Surroundings<'s, 'a> {
         }
     }
 
+    /// Whether more than a matching text points to the files on the member's volume: its server is
+    /// down, and its message is not about a file elsewhere.
+    fn fails_on_own_files(&self) -> bool {
+        let Some(own) = self.ordinal else {
+            return true;
+        };
+        let crashes = own
+            .pod
+            .is_some_and(|pod| crashing_container(self.set.index, pod).is_some());
+        (crashes || !own.is_ready()) && !self.is_true(Fact::OutsideClaims, true)
+    }
+
     /// The longest time for which the member can have been in its state: since its container has
     /// started, or it was last ready.
     fn waited_seconds(&self) -> Option<i64> {
@@ -576,6 +589,9 @@ impl<'s, 'a> Surroundings<'s, 'a> {
             None => None,
             Some(Template::Read(verb, rest)) => {
                 Some(Call::Read(*verb, self.fill(rest, checked)?).into())
+            }
+            Some(Template::Cure(cure)) if cure.changes_files() && !self.fails_on_own_files() => {
+                return None;
             }
             Some(Template::Cure(cure)) => Some(self.troubled()?.command(cure)?),
             Some(Template::Change(Named::Rebuild)) if !self.may_rebuild() => None,
@@ -781,10 +797,22 @@ impl<'s, 'a> Surroundings<'s, 'a> {
                 .name
                 .to_string(),
             "only" => self.only_member()?.name.to_string(),
-            "image" => {
-                let image = &self.troubled()?.earlier_image()?.image;
-                // The digest would hide the tag.
-                image.split('@').next()?.to_owned()
+            "former" => self.troubled()?.former_node()?.to_owned(),
+            "later" => {
+                let started = |pod: &PodName| {
+                    let states = &set
+                        .index
+                        .pod(set.namespace(), pod.as_str())?
+                        .container_states;
+                    let starts = states.iter().filter_map(|state| match state.now {
+                        Phase::Running { since } => since,
+                        Phase::Waiting { .. } | Phase::Ended(_) | Phase::Unknown => None,
+                    });
+                    starts.min()
+                };
+                let own = started(&self.ordinal?.name)?;
+                let seconds = own.duration_since(started(self.primary()?)?).as_secs();
+                (seconds > 0).then(|| phrase::duration(seconds))?
             }
             "primary" => self.primary()?.to_string(),
             "older" => {
@@ -804,11 +832,6 @@ impl<'s, 'a> Surroundings<'s, 'a> {
                 let member = self.topology.member(&self.ordinal?.name)?;
                 member.rejects_login.then(|| member.pod.to_string())?
             }
-            "corrected" => self
-                .ordinal
-                .filter(|ordinal| revisions::is_left_behind(set, ordinal))?
-                .name
-                .to_string(),
             "blocked" => {
                 let is_ordered = workload.pod_management == PodManagement::OrderedReady;
                 set.desired_ordinals()
@@ -874,7 +897,9 @@ impl<'s, 'a> Surroundings<'s, 'a> {
                 .topology
                 .finding_about(&ordinal.name, Code::StalePrimary)
                 .is_some()
-            || are_replicas && self.topology.upstream.is_none() && members.iter().any(is_receiving)
+            || are_replicas
+                && self.topology.upstream.is_none()
+                && members.iter().any(Member::receives_from_primary)
     }
 
     /// Whether another member is the only primary, or there are peers that serve.
@@ -911,8 +936,8 @@ fn next_placeholder(text: &str) -> Option<(&str, &str, &str)> {
 mod tests {
     use super::*;
 
-    const WORDS: &str = "name ns set only image database pod logs crashed pvc pv node pinned \
-                         unpinned replica primary older alive rejecting corrected blocked original \
+    const WORDS: &str = "name ns set only former later database pod logs crashed pvc pv node pinned \
+                         unpinned replica primary older alive rejecting blocked original \
                          waited patience memory unresolved linked most id";
 
     /// The texts of an option in which words are replaced.

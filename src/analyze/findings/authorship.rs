@@ -87,6 +87,22 @@ const POSTGRES_OPENINGS: &[&str] = &[
     "could not start WAL",
 ];
 
+/// The first words of further errors by which PostgreSQL fails a session through no fault of its
+/// statement.
+const POSTGRES_SESSION_FAILURES: &[&str] = &[
+    "out of memory",
+    "out of shared memory",
+    "temporary file size exceeds",
+    "could not access ",
+    "could not load library",
+    "invalid page in block",
+    "missing chunk number",
+    "sorry, too many clients",
+    "remaining connection slots",
+    "canceling statement due to conflict with recovery",
+    "connection to the remote node",
+];
+
 /// The first words of MySQL's messages about storage and replication, which any thread may log.
 const MYSQL_OPENINGS: &[&str] = &[
     "[Galera]",
@@ -168,6 +184,18 @@ pub(super) fn attribute(log: &str) -> Vec<(Author, &str)> {
         attributed.push((author, line));
     }
     attributed
+}
+
+/// Whether a line may report a failure of the server, and not one of an application, such as a
+/// duplicate key. That proves no author.
+pub(super) fn may_be_own_failure(author: Author, line: &str, is_replica: bool) -> bool {
+    let Some((_, message)) = postgres_line(line) else {
+        return author != Author::Client;
+    };
+    author == Author::Server
+        || begins_with_any(message, POSTGRES_OPENINGS)
+        || begins_with_any(message, POSTGRES_SESSION_FAILURES)
+        || is_replica && message.ends_with("in a read-only transaction")
 }
 
 fn begins_with_any(text: &str, openings: &[&str]) -> bool {

@@ -10,18 +10,18 @@
 )]
 
 use std::collections::HashMap;
+use std::net::IpAddr;
 
 use itertools::Itertools;
 
 use super::network;
 use super::workload::{ordinals, services};
 use crate::analyze::facts::context::{DatabaseContext, OrdinalContext, SetContext};
-use crate::analyze::facts::leadership::is_receiving;
 use crate::analyze::facts::{Facts, PodState};
 use crate::analyze::{is_for_writes, is_primary_label};
 use crate::model::{
-    Code, Command, Finding, FindingRef, Form, Needs, Pod, PodManagement, Remedy, Severity, Subject,
-    Topology, Variant,
+    Code, Command, Finding, FindingRef, Form, Member, Needs, Pod, PodManagement, Remedy, Severity,
+    Subject, Topology, Variant,
 };
 
 /// Findings about a PVC or a PV that keep a pod from starting.
@@ -245,10 +245,11 @@ impl<'s, 'a> Causes<'s, 'a> {
 
     /// The state of the database because of which the probes of all members fail.
     fn unavailability(&self) -> Option<&'s Finding> {
-        self.about(
-            &self.database.first().workload.database_subject(),
-            UNAVAILABLE,
-        )
+        let database = self.database.first().workload.database_subject();
+        self.about(&database, UNAVAILABLE).or_else(|| {
+            self.about(&database, &[Code::ShardsUnassigned])
+                .filter(|one| one.variant == Some(Variant::OnlyNode))
+        })
     }
 
     fn of_database(&self, finding: &Finding) -> Explanation<'s> {
@@ -284,7 +285,12 @@ impl<'s, 'a> Causes<'s, 'a> {
             Code::AddressesChanged => one(self.any(&[Code::PrimaryBehind])),
             Code::MemberWithoutPod => self
                 .of_each(|ordinal| ordinal.pod.is_none() && is_missing(ordinal))
-                .or_else(|| one(scaled_away())),
+                .or_else(|| one(scaled_away()))
+                .or_else(|| self.of_former_address(finding)),
+            Code::SentinelQuorum if !self.database.ordinals().any(is_down) => one(self
+                .any(NETWORK)
+                .or_else(|| self.any(&[Code::SentinelStale]))),
+            Code::ShardsUnassigned if finding.variant == Some(Variant::OnlyNode) => None,
             Code::DataUnserved
             | Code::SlotsUnserved
             | Code::ShardsUnassigned
@@ -303,6 +309,23 @@ impl<'s, 'a> Causes<'s, 'a> {
             }
             _ => None,
         }
+    }
+
+    /// Explains a member that is known only by an old address: it is that of a pod which is down,
+    /// or has started empty.
+    fn of_former_address(&self, finding: &Finding) -> Explanation<'s> {
+        let address = finding.member.as_ref()?.split(' ').next()?;
+        address.parse::<IpAddr>().ok()?;
+        let empty = self
+            .any(&[Code::SeparateCluster])
+            .filter(|one| one.variant == Some(Variant::StartedEmpty));
+        let is_unidentified = |ordinal: &OrdinalContext<'_>| {
+            let member = self.topology.member(&ordinal.name);
+            is_down(ordinal) && member.is_none_or(|member| member.name.is_none())
+        };
+        empty
+            .map(|cause| vec![cause])
+            .or_else(|| self.of_each(is_unidentified))
     }
 
     /// Explains a finding about the pod, the PVC or the PV of an ordinal.
@@ -542,7 +565,13 @@ impl<'s, 'a> Causes<'s, 'a> {
             == 1
             && !self.topology.is_peer_cluster()
             && !is_elected;
-        if is_only_unknown || self.topology.members.iter().any(is_receiving) {
+        if is_only_unknown
+            || self
+                .topology
+                .members
+                .iter()
+                .any(Member::receives_from_primary)
+        {
             return self.of_each(|ordinal| !self.has_role(ordinal));
         }
         let was_primary = |ordinal: &OrdinalContext<'_>| {

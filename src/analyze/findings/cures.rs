@@ -3,16 +3,16 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
+use itertools::Itertools;
+
 use super::storage::reload;
 use super::template::TemplateCure;
 use crate::analyze::facts::context::{OrdinalContext, SetContext};
 use crate::analyze::facts::{owners, revisions};
 use crate::engine::data_directory::DataFormat;
 use crate::engines;
-use crate::model::{
-    Call, Change, Command, ContainerSpec, EarlierImage, Pod, Request, Topology, VolumeSource,
-};
-use crate::phrase::{is_plain, kubectl, stateful_exec};
+use crate::model::{Call, Change, Command, ContainerSpec, Pod, Request, Topology, VolumeSource};
+use crate::phrase::{command, is_plain, kubectl, stateful_exec};
 
 #[expect(
     clippy::expect_used,
@@ -31,6 +31,9 @@ const STANDBY_LIMITS: [&str; 5] = [
     "max_wal_senders",
     "max_worker_processes",
 ];
+
+/// The programs of the scripts that only read.
+const READERS: [&str; 2] = ["du ", "tail "];
 
 /// The fsGroup for a template without a user. Any group works, because all containers join it.
 const DEFAULT_FS_GROUP: i64 = 1001;
@@ -60,8 +63,10 @@ pub(super) enum Cure {
     /// `RESTART`: for a member that admits no login. Its role is unknown, so the command first
     /// lists the risks.
     Restart,
-    /// `ROLLBACK`: the return to the revision with the previous image.
-    Rollback,
+    /// `REPLACE_NODE`: makes an empty member of Cassandra the successor of the node that is down.
+    ReplaceNode,
+    /// `SHARE_PASSWORD`: makes the master of Redis accept the password of a replica, too.
+    SharePassword,
     /// `ROLLOUT`: the replacement of a pod whose template has changed since.
     Rollout,
 }
@@ -80,9 +85,26 @@ impl Cure {
             "CLIENT" => Some(Self::Client(rest.to_owned())),
             "RELOAD" => Some(Self::Reload),
             "RESTART" => Some(Self::Restart),
-            "ROLLBACK" => Some(Self::Rollback),
+            "REPLACE_NODE" => Some(Self::ReplaceNode),
+            "SHARE_PASSWORD" => Some(Self::SharePassword),
             "ROLLOUT" => Some(Self::Rollout),
             _ => word.parse().ok().map(Self::Template),
+        }
+    }
+
+    /// Whether it changes files on the volume without a person at a shell.
+    pub(super) fn changes_files(&self) -> bool {
+        match self {
+            Self::Debug(script) => !READERS.iter().any(|program| script.starts_with(program)),
+            Self::Salvage(_) | Self::Chown | Self::Chmod(_) | Self::FsGroup => true,
+            Self::Shell
+            | Self::Template(_)
+            | Self::Client(_)
+            | Self::Reload
+            | Self::Restart
+            | Self::ReplaceNode
+            | Self::SharePassword
+            | Self::Rollout => false,
         }
     }
 }
@@ -119,6 +141,26 @@ impl<'a> Troubled<'_, 'a> {
                 self.topology.primaries().next()?;
                 reload::onto_claim(self.set, self.server()?)
             }
+            Cure::ReplaceNode => {
+                let namespace = self.set.namespace();
+                let via = self.topology.serving().find(|other| other.pod != *pod)?;
+                let remove = command("{} {}", &[&engines::REMOVE_NODE, &self.former_node()?]);
+                let line = stateful_exec(&via.pod, &namespace, &remove)
+                    .and(kubectl(
+                        "stateful status {} --wait -n {}",
+                        &[&set, &namespace],
+                    ))
+                    .and(stateful_exec(pod, &namespace, engines::REPAIR_NODE));
+                Some(Call::Line(line).into())
+            }
+            Cure::SharePassword => {
+                let namespace = self.set.namespace();
+                let master = self.topology.primaries().exactly_one().ok()?;
+                let accept = "redis-cli -x ACL SETUSER default";
+                let line = stateful_exec(pod, &namespace, engines::PASSWORD_HASH)
+                    .pipe(stateful_exec(&master.pod, &namespace, accept));
+                Some(Call::Line(line).into())
+            }
             // Clients can write into the log of a server that responds.
             _ if self.topology.has_role(pod) => None,
             Cure::Restart => {
@@ -148,10 +190,6 @@ impl<'a> Troubled<'_, 'a> {
                         .collect(),
                 )
             }
-            Cure::Rollback => {
-                let revision = Some(self.earlier_image()?.number.to_string());
-                Some(self.set.plugin(Request::Rollout { set, revision }))
-            }
             Cure::Rollout => {
                 if !revisions::is_outdated(self.set, self.ordinal) {
                     return None;
@@ -164,10 +202,20 @@ impl<'a> Troubled<'_, 'a> {
         }
     }
 
-    pub(super) fn earlier_image(&self) -> Option<&'a EarlierImage> {
-        let pod = self.ordinal.pod?;
-        let all = &self.set.index.snapshot().earlier_images;
-        all.iter().find(|earlier| earlier.pod_uid == pod.meta.uid)
+    /// The ID of the node that this member may have been: the only one without a pod, or the one at
+    /// its address. With another member down, it could be that one's.
+    pub(super) fn former_node(&self) -> Option<&str> {
+        let mut others = self.set.desired_ordinals();
+        if !others.all(|one| one.name == self.ordinal.name || self.topology.has_role(&one.name)) {
+            return None;
+        }
+        let at_own_address = self
+            .topology
+            .member(&self.ordinal.name)
+            .filter(|member| member.role.value().is_none())
+            .and_then(|member| member.name.as_ref());
+        let ids = self.topology.member_ids.values().chain(at_own_address);
+        ids.exactly_one().ok().map(String::as_str)
     }
 
     /// The controller would restart members that work, and an owner would revert the change.

@@ -42,7 +42,7 @@ pub(crate) fn witnesses<'s, 'a>(
     // The servers take these states for normal, so their logs are about something else.
     let is_unnoticed = matches!(
         finding.code,
-        Code::IndependentServers | Code::DataDirectoryShared
+        Code::IndependentServers | Code::DataDirectoryShared | Code::SessionsBlocked
     );
     if !finding.is_acute() || is_about_run || is_unnoticed {
         return Vec::new();

@@ -4,7 +4,8 @@ use itertools::Itertools;
 use serde_json::Value;
 
 use super::advice;
-use super::authorship::{Author, attribute};
+use super::authorship::{Author, attribute, may_be_own_failure};
+use crate::model::Source;
 use crate::phrase::{self, Quote};
 
 /// So many messages count as the end of a log.
@@ -12,6 +13,9 @@ const LAST_MESSAGES: usize = 5;
 
 /// Errors with at most so many other messages between them are one event.
 const MAX_GAP: usize = 4;
+
+/// A working server must log an error so often before it is reported.
+const MIN_REPEATS: usize = 3;
 
 /// The severity is within so many bytes, after the time and the thread.
 const HEADER_BYTES: usize = 160;
@@ -39,6 +43,7 @@ const FAILURES: &[&str] = &[
     "panic",
     "illegal",
     "killed",
+    "overcoming",
 ];
 
 /// Messages that follow any error.
@@ -73,6 +78,10 @@ const RECOVERED: &[&str] = &[
     "finished with success",
     "binding to port",
     "started streaming",
+    "accepted a partial resynchronization",
+    "synchronization with replica",
+    "connected to master",
+    "connected to source",
 ];
 
 /// Errors that probes and clients get, or cause.
@@ -246,6 +255,53 @@ pub(super) fn unverified_error(log: &Quote) -> Option<Message> {
         }
     }
     None
+}
+
+/// An error that is in a log several times.
+pub(super) struct RepeatedError {
+    pub(super) count: usize,
+    /// Its last occurrence.
+    pub(super) text: Quote,
+    pub(super) source: Source,
+}
+
+/// The most frequent failure of a working server since it has last recovered.
+pub(super) fn repeated_error(log: &Quote, is_replica: bool) -> Option<RepeatedError> {
+    let mut errors = Vec::new();
+    for (author, line) in attribute(log.unmarked()) {
+        let message = Message::parse(line);
+        let has = |texts: &[&str]| texts.iter().any(|text| message.lower.contains(text));
+        if author == Author::Server && has(RECOVERED) {
+            errors.clear();
+        }
+        // A line without a severity may belong to a warning. The gravest sign of Redis is `#`.
+        let has_severity = !message.is_detail || line.split_whitespace().nth(5) == Some("#");
+        if message.level >= Level::Error
+            && has_severity
+            && !has(FAILED_LOGINS)
+            && may_be_own_failure(author, line, is_replica)
+        {
+            errors.push((author, message));
+        }
+    }
+
+    let counts = errors.iter().counts_by(|(_, message)| message.shape());
+    let (author, mut message) = errors
+        .into_iter()
+        .max_by_key(|(_, message)| counts[&message.shape()])?;
+    let count = counts[&message.shape()];
+    let mut failures = FAILURES.iter().copied();
+    message.focus = failures
+        .find(|word| message.lower.contains(word))
+        .unwrap_or_default();
+    (count >= MIN_REPEATS).then(|| RepeatedError {
+        count,
+        text: message.excerpt(),
+        source: match author {
+            Author::Server => Source::Log,
+            Author::Unknown | Author::Client => Source::UnverifiedLog,
+        },
+    })
 }
 
 /// The server's own messages in a log, the oldest first, without the frames of stack traces.
@@ -500,6 +556,34 @@ mod tests {
                 .unmarked(),
             "FATAL: the slot is gone"
         );
+    }
+
+    #[test]
+    fn only_failures_of_the_server_that_repeat_since_its_last_recovery_count() {
+        let count = |log: String, is_replica| {
+            repeated_error(&log.into(), is_replica).map_or(0, |error| error.count)
+        };
+        let of_session = |error: &str| {
+            format!("2027-01-04 [77] ERROR:  {error}\n2027-01-04 [77] STATEMENT:  select\n")
+        };
+        let memory = of_session("out of shared memory");
+        assert_eq!(count(memory.repeat(3), false), 3);
+        assert_eq!(count(memory.repeat(2), false), 0);
+        let duplicate = of_session("duplicate key value violates unique constraint");
+        assert_eq!(count(duplicate.repeat(9) + &memory.repeat(4), false), 4);
+
+        let write = of_session("cannot execute INSERT in a read-only transaction");
+        assert_eq!(count(write.repeat(3), true), 3);
+        assert_eq!(count(write.repeat(3), false), 0);
+
+        let lost = "2027-01-04 [9] FATAL:  could not connect to the primary server: x\n".repeat(3);
+        assert_eq!(count(lost.clone(), true), 3);
+        let back = "2027-01-04 [9] LOG:  started streaming WAL from primary\n";
+        assert_eq!(count(lost + back, true), 0);
+
+        let login = "2027-01-04 [9] FATAL:  role \"root\" does not exist\n";
+        let warning = "WARN no route\njava.io.IOException: the connection has failed\n";
+        assert_eq!(count(login.repeat(9) + &warning.repeat(9), false), 0);
     }
 
     #[test]

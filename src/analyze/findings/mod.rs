@@ -13,7 +13,7 @@ use super::{Criteria, names};
 use crate::model::{Code, Finding, Severity, Subject, Topology};
 use database::{
     clients, configuration, connections, dead_routes, empty_primary, loopback, poolers,
-    replication, responses, scaled_away, separation, unsaved, writes,
+    replication, responses, scaled_away, separation, server_errors, unconfirmed, unsaved, writes,
 };
 use storage::{attachments, claims, locations, older_data, orphans, policies, usage, volumes};
 use workload::{nodes, ordinals, pdbs, placement, pods, rollout, services};
@@ -25,6 +25,7 @@ mod cures;
 pub(super) mod database;
 pub(super) mod evidence;
 mod gaps;
+mod last_change;
 mod log;
 mod network;
 pub(super) mod pause;
@@ -80,12 +81,14 @@ pub(super) fn find<'a>(
     loopback::find(context, engine, &mut findings);
     poolers::find(database, context, topology, &mut findings);
     separation::find(context, engine, topology, &mut findings);
+    findings.extend(unconfirmed::find(database));
     runs::find(database, context, topology, &mut findings);
     responses::find_idle(context, topology, &mut findings);
     gaps::find(context, recognised, &mut findings);
     for finding in &mut findings {
         evidence::quote(database, engine, finding);
     }
+    server_errors::find(context, topology, &mut findings);
     advice::apply(database, context, engine, topology, &mut findings);
     unsaved::protect(context, engine, &mut findings);
     clients::add_cures(database, context, engine, topology, &mut findings);

@@ -235,6 +235,18 @@
 - codes: [connections-exhausted]
   options:
     - find the clients that keep connections open; add a pooler, or raise the limit
+- codes: [sessions-blocked]
+  options:
+    - find the session that holds the lock, and end its transaction
+- codes: [errors-repeat]
+  options:
+    - read the errors in their context => logs {pod} -c {logs} -n {ns} --since 5m
+- codes: [errors-repeat]
+  options:
+    - read the log of the server
+- codes: [database-unconfirmed]
+  options:
+    - give the StatefulSets of each database the same annotation
 - codes: [replay-paused]
   engines: [postgres, patroni, citus]
   options:
@@ -319,7 +331,7 @@
 - codes: [member-without-pod]
   engines: [cassandra]
   options:
-    - scale up to bring it back, or run `nodetool removenode` with its host ID
+    - scale up to bring it back; if its volume is lost, run `nodetool removenode {id}`, and then a repair
 - codes: [member-without-pod]
   options:
     - scale up to bring it back, or remove it with the commands of the database

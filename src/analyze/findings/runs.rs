@@ -8,10 +8,11 @@ use super::workload::nodes;
 use crate::analyze::facts::context::{ClaimContext, DatabaseContext, OrdinalContext, SetContext};
 use crate::analyze::facts::{Facts, state};
 use crate::model::{
-    Change, Claim, Code, Command, FENCE_FINALIZER, Finding, HELPER_LABEL, Pod, PodManagement,
+    Call, Change, Claim, Code, Command, FENCE_FINALIZER, Finding, HELPER_LABEL, Pod, PodManagement,
     PodName, RELOCATION_TAINT, Request, Resource, RunState, Severity, Subject, Taint, Topology,
     UnfinishedRun, Variant, Volume, copy_claim_name, relocation_taint_value, retained_for,
 };
+use crate::phrase::kubectl;
 
 const ABANDONED_COPY: &str = "is a copy from an abandoned migration";
 
@@ -211,7 +212,7 @@ pub(crate) fn find(
                 context.plugin(Request::Resume(set())),
             ),
             RunState::NeedsUndo => stopped(Request::Undo(set())),
-            RunState::NeedsOverride { command } => finding(
+            RunState::NeedsOverride { command, volume } => finding(
                 Severity::Critical,
                 Code::UnfinishedRun,
                 "has an unfinished run",
@@ -221,11 +222,11 @@ pub(crate) fn find(
                  data",
             )
             .option(
-                format!(
-                    "restart it with its data, and retain that volume (`{command}` needs an \
-                     override)"
-                ),
-                None,
+                "restart it with its data; writes to the present volume stay there, and it is retained",
+                Command::from(Call::Line(kubectl(
+                    "stateful {} {} --volume {} -n {}",
+                    &[&command, &set(), &volume, &context.namespace()],
+                ))),
             ),
             RunState::PrimaryEvicted => continue,
             RunState::Abandoned { .. } => {

@@ -187,12 +187,6 @@
   options:
     - select nodes with another architecture, or use another image => get nodes -L kubernetes.io/arch
 - codes: [pod-pending, pod-not-ready]
-  texts: [imagepullbackoff, errimagepull, invalidimagename, errimageneverpull]
-  cause: cannot pull {its} image
-  why: other members run with the current template, but {corrected} keeps its old revision
-  options:
-    - delete the pod, and the new one gets the current template => DELETE_POD; its PVCs are kept
-- codes: [pod-pending, pod-not-ready]
   texts: [imagepullbackoff, errimagepull]
   cause: cannot pull {its} image
   why: Bitnami has moved old tags to bitnamilegacy, which gets no updates
@@ -378,6 +372,14 @@
   options:
     - save the writes of the other members, then empty them, and add them to {original}
 - codes: [replica-disconnected]
+  engines: [redis]
+  texts: [unable to auth]
+  cause: cannot log in to {its} primary
+  why: it has started {later} after {primary}, and each server keeps the password that its Secret had at its start
+  options:
+    - if the Secret has a new password on purpose, let {primary} accept both; then `restart` gives the new one to all => SHARE_PASSWORD
+    - otherwise put the previous password into the Secret, and delete {pod}
+- codes: [replica-disconnected]
   texts: [access denied for user, authentication requires secure connection, authentication failed, unable to auth]
   cause: cannot log in to {its} primary
   options:
@@ -398,8 +400,6 @@
   texts: [database files are incompatible with server]
   cause: has data of another version of the database
   options: &version
-    - if the template has the previous image again, replace the pod => ROLLOUT
-    - return to the revision with {image} => ROLLBACK
     - with the previous image, follow the upgrade procedure of the database; do not delete the PVC => rollout history statefulset/{set} -n {ns}
 - engines: *postgres
   texts: [could not locate required checkpoint, incorrect checksum in control file, 'global/pg_control": no such file']
@@ -441,7 +441,6 @@
   unless: [only-logged]
   cause: preloads a library that {its} image lacks
   options:
-    - if the image has changed just now, return to the revision with {image} => ROLLBACK
     - if ALTER SYSTEM has set shared_preload_libraries, remove that setting, with all its libraries => DEBUG postgres-libraries
     - otherwise correct the setting in the arguments or the configuration file
 - engines: *postgres
@@ -467,15 +466,13 @@
   texts: [insufficient parameter settings, is a lower setting than on the]
   cause: has a lower limit in {its} configuration than the primary
   options:
-    - if the new template corrects this, replace the pod => ROLLOUT
     - raise the setting on its volume to the value of the primary => DEBUG postgres-limit
     - raise it in the template if an argument sets it there, and for new replicas
 - engines: *postgres
-  texts: [has invalid permissions, has group or world access]
+  texts: [has invalid permissions]
   unless: [file-share]
   cause: rejects the permissions of {its} data directory
   options:
-    - if the new template corrects this, replace the pod => ROLLOUT
     - keep fsGroup from changing the mode at each mount, and correct it on {only} => CHMOD postgres-mode; add the policy to the manifest, too
     - "or give it mode 0700 in an init container"
 - engines: *postgres
@@ -483,11 +480,10 @@
   unless: [file-share]
   cause: does not own {its} data directory
   options:
-    - if the new template corrects this, replace the pod => ROLLOUT
     - &chown if the volume has data of another user, give it to the user of {only} => CHOWN; its helper pods run as root
     - set runAsUser to the owner of the files, or change their owner in an init container
 - engines: *postgres
-  texts: [has invalid permissions, has wrong ownership, has group or world access]
+  texts: [has invalid permissions, has wrong ownership]
   cause: rejects the permissions of {its} data directory
   options:
     - "give it to runAsUser with mode 0700 in an init container, and set `fsGroupChangePolicy: OnRootMismatch`"
@@ -650,10 +646,16 @@
 # Cassandra
 
 - engines: [cassandra]
-  texts: [cancelling join]
-  cause: starts empty with the address of an existing node
-  options:
-    - start it once with `-Dcassandra.replace_address_first_boot`, then run `nodetool repair`
+  # Only a node with an empty volume joins the ring.
+  texts: [cancelling join, necessary replicas for strict consistency, required to move the data consistently is down, unable to find sufficient sources]
+  cause: has an empty volume, and cannot join while a node of the ring is down
+  options: &replace
+    - if the volume of {former} is lost for good, remove that node, and give {pod} its rows from the others => REPLACE_NODE
+    - otherwise bring that node or its volume back; it cannot return after its removal
+- engines: [cassandra]
+  codes: [separate-cluster]
+  variant: started-empty
+  options: *replace
 - engines: [cassandra]
   texts: [saved cluster name, differs from previous data center, differs from previous rack, cannot change the number of tokens]
   cause: has a configuration that contradicts {its} data
@@ -791,7 +793,6 @@
   unless: [only-logged]
   cause: runs a program that {its} image does not have
   options:
-    - if the image has changed just now, return to the revision with {image} => ROLLBACK
     - change that probe or command in the template, or return to an image that has it => rollout history statefulset/{set} -n {ns}
 - texts: [outofmemoryerror, cannot allocate memory, out of memory]
   cause: runs out of memory
@@ -831,7 +832,6 @@
   cause: has no permission for a file
   common: true
   options:
-    - if the new template corrects this, replace the pod => ROLLOUT
     - let the kubelet make the volume writable, then run `status` again => FS_GROUP; add that to the manifest, too
     - *chown
     - compare runAsUser and fsGroup with the owner of the files; a hostPath ignores fsGroup, and needs `chown` on its node => get statefulset {set} -n {ns} -o yaml

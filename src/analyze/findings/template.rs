@@ -78,14 +78,12 @@ impl<'a> Troubled<'_, 'a> {
             return;
         }
 
-        // `next` would be printed before all options.
-        if let Some(next) = finding.next.take() {
-            finding
-                .options
-                .insert(0, Remedy::new("otherwise find the reason", next));
-        }
-        let action = "if the new template corrects this, replace the pod";
-        finding.options.insert(0, Remedy::new(action, command));
+        let action = if revisions::is_left_behind(self.set, self.ordinal) {
+            "other members work with the current template, and it has an older one: replace the pod"
+        } else {
+            "if the new template corrects this, replace the pod"
+        };
+        put_first(finding, Remedy::new(action, command));
     }
 
     fn replacement(&self) -> Option<Command> {
@@ -210,6 +208,16 @@ fn legacy_image(image: &str) -> Option<String> {
         return None;
     }
     Some(format!("{registry}bitnamilegacy/{name}"))
+}
+
+/// Makes a remedy the first thing that a finding suggests.
+pub(super) fn put_first(finding: &mut Finding, remedy: Remedy) {
+    // `next` would be printed before all options.
+    if let Some(next) = finding.next.take() {
+        let reason = Remedy::new("otherwise find the reason", next);
+        finding.options.insert(0, reason);
+    }
+    finding.options.insert(0, remedy);
 }
 
 #[cfg(test)]

@@ -253,6 +253,7 @@ impl MergedFinding {
                 Code::UnfinishedRun
                     | Code::CredentialsMissing
                     | Code::SettingMissing
+                    | Code::DatabaseUnconfirmed
                     | Code::FailoverForbidden
             )
     }

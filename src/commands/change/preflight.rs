@@ -8,7 +8,7 @@ use crate::commands::journal_args::{LOCAL_HINT, journal_failure};
 use crate::execute::preflight::{Outcome, Preflight, Remaining, lack_of};
 use crate::failure::{Failure, FailureKind};
 use crate::journal::Journals;
-use crate::model::{Accepted, Overrides, Snapshot};
+use crate::model::{Accepted, Objection, Overrides, Snapshot};
 use crate::phrase::{Text, text};
 use crate::plan::{Goal, Permission, Plan, role_to_ask_for};
 use crate::planner::Refusal;
@@ -21,6 +21,8 @@ pub(in crate::commands) struct Clearance {
     pub(in crate::commands) accepted: Vec<Accepted>,
     /// The obstacles that refuse nothing, and the checks that were not made.
     pub(in crate::commands) notes: Vec<Text>,
+    /// The obstacles among them.
+    pub(super) warnings: Vec<Objection>,
 }
 
 impl Clearance {
@@ -79,7 +81,11 @@ impl Change<'_> {
                 .await
                 .map_err(|error| journal_failure(&error))?;
         }
-        Ok(Clearance { accepted, notes })
+        Ok(Clearance {
+            accepted,
+            notes,
+            warnings: outcome.warnings,
+        })
     }
 
     async fn check_runs(

@@ -92,9 +92,11 @@ impl Change<'_> {
                 .extend(overrides.accept([roles]).unwrap_or_default());
         }
 
-        Box::pin(self.preflight(&[Remaining::of_resume(run)], overrides, journals))
-            .await?
-            .add_to(&mut plan);
+        let clearance =
+            Box::pin(self.preflight(&[Remaining::of_resume(run)], overrides, journals)).await?;
+        self.require_room_for_claims(run, &clearance.warnings, journals)
+            .await?;
+        clearance.add_to(&mut plan);
 
         let draw = |screen: &Screen| {
             if run.is_foreign() {
@@ -168,6 +170,30 @@ impl Change<'_> {
         Box::pin(self.run_steps(&approved, journal, journals, interrupt)).await
     }
 
+    /// Refuses to delete the PVC of a primary that a quota would not let it have again, while the
+    /// way back needs no new one.
+    async fn require_room_for_claims(
+        &self,
+        run: &Run,
+        warnings: &[Objection],
+        journals: &Journals<'_>,
+    ) -> Result<(), Failure> {
+        let mut claims = run.plan.rebindings().flat_map(|(_, one)| &one.claims);
+        let Some(shortage) = claims.find_map(|claim| {
+            let mut shortages = warnings.iter().filter(|one| one.rule == Rule::Quota);
+            shortages.find(|one| one.reason.starts_with(&format!("pvc/{} ", claim.name)))
+        }) else {
+            return Ok(());
+        };
+        let snapshot = self.read_objects(&run.plan).await;
+        if !InEffect::of(run, snapshot.as_ref()).can_return_with_own_claims() {
+            return Ok(());
+        }
+        Err(Failure::refused(shortage.reason.as_str())
+            .hint(undo_hint(&journals.workload, journals.location))
+            .hint("or raise the quota, and resume again"))
+    }
+
     /// Somebody may have created the StatefulSet again since the run has stopped. After an error
     /// the run still goes on, up to the first step that needs such a pod.
     async fn adopt_held_pods(&self, plan: &Plan) {
@@ -220,6 +246,14 @@ impl Change<'_> {
         if run.plan.new_primary().is_some() {
             let snapshot = self.read_objects(&run.plan).await;
             InEffect::of(run, snapshot.as_ref()).omit_deleted_settings(&mut undo);
+        }
+        // Without --run, this may be an older run than the user has in mind.
+        if !run.is_unfinished() {
+            let note = text!(
+                "it reverts a run that has finished: {}",
+                run.plan.goal.to_string()
+            );
+            undo.interim_notes.push(note);
         }
         undo.probe_timeout = self.probe_timeout.or(undo.probe_timeout);
         undo.confirmations.extend(old_volume_confirmation(&undo));

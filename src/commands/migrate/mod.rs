@@ -274,9 +274,11 @@ pub(super) fn parse_member(word: &str) -> Result<(WorkloadName, u32), Failure> {
     }
 
     let message = format!("`{word}` is not a pod of a StatefulSet");
-    Err(Failure::new(FailureKind::Usage, message).hint(
-        "pass the name of a pod, such as db-2, or a StatefulSet and an ordinal, such as db/2",
-    ))
+    Err(Failure::new(FailureKind::Usage, message)
+        .unknown_name(word)
+        .hint(
+            "pass the name of a pod, such as db-2, or a StatefulSet and an ordinal, such as db/2",
+        ))
 }
 
 #[cfg(test)]

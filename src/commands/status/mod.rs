@@ -12,7 +12,7 @@ use super::migrate::parse_node;
 use super::names::{find_all, look_elsewhere, other_meanings};
 use super::namespace_args::parse_names;
 use super::plan_input::no_controller;
-use crate::analyze::facts::outside::DeploymentReport;
+use crate::analyze::facts::outside::{self, DeploymentReport};
 use crate::analyze::report::Report;
 use crate::analyze::{
     Analysis, Criteria, DEFAULT_MAX_LAG_BYTES, deployed_databases, group_by_links,
@@ -40,6 +40,9 @@ const WATCH_INTERVAL: Duration = Duration::from_secs(2);
 
 /// After this time without a response, `--watch` marks the screen as out of date.
 const WATCH_STALE_AFTER: Duration = Duration::from_secs(5);
+
+/// Without --probe, the databases of a namespace are queried if they have at most so many members.
+const MAX_QUERIED_MEMBERS: u32 = 50;
 
 /// Arguments of `status`.
 #[derive(Clone, Debug, clap::Args)]
@@ -75,7 +78,7 @@ pub struct Args {
     /// Update the output every 2 seconds until interrupted
     #[arg(long, short, conflicts_with = "from")]
     watch: bool,
-    /// When listing StatefulSets, also query their databases, volume usage, and why pods do not run
+    /// Query the databases also with -A, or in a namespace with more than 50 members
     #[arg(long, conflicts_with = "no_probe")]
     probe: bool,
     /// Do not ask kubelets how full the volumes are
@@ -234,7 +237,7 @@ impl<'a> StatusView<'a> {
     }
 
     async fn collect(&self, cluster: &Cluster, draft: Draft) -> Result<Collected, Failure> {
-        let request = self.read_request(cluster);
+        let request = self.read_request(cluster, self.skip_reason(0).as_deref());
         // A progress line would be drawn into the screen of `--watch`.
         let progress = if self.args.watch {
             Progress::none()
@@ -255,8 +258,14 @@ impl<'a> StatusView<'a> {
         collected.snapshot.skip_oversized();
         read_deployments(cluster, &request.scope, Keep::Nothing, &mut collected).await?;
 
+        let sets = collected.snapshot.workloads.iter();
+        let members = sets.map(|set| set.replicas).fold(0, u32::saturating_add);
+        let skip_reason = self.skip_reason(members);
+        let reads_details = skip_reason.is_none();
+        let request = self.read_request(cluster, skip_reason.as_deref());
+
         // JSON has commands, which an unfinished run may block.
-        if self.reads_details() || matches!(self.args.output, Some(Output::Json | Output::Yaml)) {
+        if reads_details || matches!(self.args.output, Some(Output::Json | Output::Yaml)) {
             journal::read_unfinished(
                 cluster,
                 self.context.namespaces.journal_namespace().as_ref(),
@@ -281,18 +290,24 @@ impl<'a> StatusView<'a> {
             None => probing.await,
             Some(draft) => self.context.ui.show_draft_during(&draft, probing).await?,
         }
-        if self.reads_details() {
+        if reads_details {
+            // Time does not mend the errors of a server that works.
+            let diagnostics = if self.args.wait {
+                Diagnostics::WithOutput
+            } else {
+                Diagnostics::WithAllLogs
+            };
             read_diagnostics(
                 cluster,
                 &request.scope,
                 &self.criteria(),
-                Diagnostics::WithOutput,
+                diagnostics,
                 Keep::Nothing,
                 &mut collected,
             )
             .await?;
         }
-        if !self.names.is_empty() {
+        if self.shows_details(&collected.snapshot) {
             review_volume_access(cluster, &mut collected.snapshot).await;
         }
         drop(progress);
@@ -351,7 +366,10 @@ impl<'a> StatusView<'a> {
     /// terminal.
     fn draft(&self, snapshot: &Snapshot) -> Result<Option<String>, Failure> {
         let text = matches!(self.args.output, None | Some(Output::Wide));
-        if !self.context.ui.is_terminal() || !text || self.names.is_empty() || self.args.no_headers
+        if !self.context.ui.is_terminal()
+            || !text
+            || !self.shows_details(snapshot)
+            || self.args.no_headers
         {
             return Ok(None);
         }
@@ -362,23 +380,50 @@ impl<'a> StatusView<'a> {
         Ok(Some(self.render(&partial, &self.context.ui.screen())?.0))
     }
 
-    /// Whether requests are sent for single pods and nodes. A plain list needs none, however large
-    /// the cluster is.
-    fn reads_details(&self) -> bool {
-        !self.names.is_empty()
+    /// Why no request is sent for single pods and nodes, if that is so for a selection with this
+    /// number of members. The list of a cluster needs none, however large that is.
+    fn skip_reason(&self, members: u32) -> Option<String> {
+        let is_requested = !self.names.is_empty()
             || self.args.probe
             || self.args.check
             || self.args.wait
             || self.node.is_some()
-            || self.args.output == Some(Output::Prometheus)
+            || self.args.output == Some(Output::Prometheus);
+        if is_requested {
+            None
+        } else if self.context.namespaces.all_namespaces {
+            Some("not queried for all namespaces (use --probe)".to_owned())
+        } else if self.args.output == Some(Output::Name) {
+            Some("not queried for a list of names".to_owned())
+        } else if members > MAX_QUERIED_MEMBERS {
+            Some(format!(
+                "not queried for more than {MAX_QUERIED_MEMBERS} members (use --probe)"
+            ))
+        } else {
+            None
+        }
     }
 
-    fn read_request(&self, cluster: &Cluster) -> ReadRequest {
-        let skip_reason = if self.reads_details() {
-            None
-        } else {
-            Some("not queried for a list of StatefulSets (use --probe)")
-        };
+    /// Whether each database gets a screen instead of a line. The only one of a namespace does.
+    fn shows_details(&self, snapshot: &Snapshot) -> bool {
+        let is_table_wanted = self.args.no_headers
+            || self.args.wait
+            || self.node.is_some()
+            || self.spans_namespaces(snapshot);
+        !self.names.is_empty() || !is_table_wanted && snapshot.databases().len() == 1
+    }
+
+    /// The line below a list whose databases were not queried. Otherwise its silence would look
+    /// like an all-clear.
+    fn unqueried_note(&self, snapshot: &Snapshot) -> Option<String> {
+        let is_list = matches!(self.args.output, None | Some(Output::Wide))
+            && !self.shows_details(snapshot)
+            && !snapshot.workloads.is_empty();
+        let gap = snapshot.gap(Resource::Probes)?;
+        is_list.then(|| format!("databases {}: only their objects were checked", gap.why))
+    }
+
+    fn read_request(&self, cluster: &Cluster, skip_reason: Option<&str>) -> ReadRequest {
         ReadRequest {
             scope: if self.node.is_some() {
                 self.context.namespaces.widest_scope()
@@ -392,7 +437,7 @@ impl<'a> StatusView<'a> {
             configuration: Some(Places::Estimated),
             preconditions: false,
             rejected_logins: Some(self.logins.to_skip()),
-            usage: self.reads_details() && !self.args.no_usage,
+            usage: skip_reason.is_none() && !self.args.no_usage,
             attachments: false,
             container: self.args.probes.engine.container.clone(),
             engine: self.args.probes.engine.engine.clone(),
@@ -454,6 +499,9 @@ impl<'a> StatusView<'a> {
         }
         let (Written::All | Written::ReaderGone) = self.context.ui.print(&text)?;
 
+        if let Some(note) = self.unqueried_note(snapshot) {
+            self.context.ui.status(&note);
+        }
         let deployed = self.deployed_databases(snapshot);
         for database in &deployed {
             if database.at_risk {
@@ -462,8 +510,11 @@ impl<'a> StatusView<'a> {
                 self.context.ui.status(&database.message);
             }
         }
+        if !deployed.is_empty() {
+            self.context.ui.status(outside::WAY_OUT);
+        }
         // These gaps do not fail the check, and a list does not show their notes.
-        if self.args.check && self.names.is_empty() {
+        if self.args.check && !self.shows_details(snapshot) {
             for gap in snapshot.gaps.iter().filter(|gap| gap.needs_cluster_role()) {
                 self.context.ui.status(&format!("not checked: {gap}"));
             }
@@ -568,7 +619,7 @@ impl<'a> StatusView<'a> {
             ));
         }
 
-        if self.names.is_empty() && matches!(self.args.output, None | Some(Output::Wide)) {
+        if !self.shows_details(snapshot) && matches!(self.args.output, None | Some(Output::Wide)) {
             let lines: Vec<Line> = databases
                 .map(|reports| Line::of(&Report::of_database(&reports)))
                 .collect();
@@ -744,6 +795,9 @@ impl<'a> StatusView<'a> {
                     // The next screen would overwrite a warning on standard error.
                     for skipped in &collected.snapshot.skipped {
                         text.extend(["warning: ", &skipped.to_string(), "\n"]);
+                    }
+                    if let Some(note) = self.unqueried_note(&collected.snapshot) {
+                        text.extend([&note, "\n"]);
                     }
                     for database in self.deployed_databases(&collected.snapshot) {
                         let label = if database.at_risk { "warning: " } else { "" };

@@ -6,12 +6,13 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::{Draft, StatusView};
+use crate::advise;
 use crate::analyze::Analysis;
 use crate::analyze::report::Report;
 use crate::cluster::Cluster;
 use crate::failure::{Failure, FailureKind};
-use crate::model::{Code, Resource, Snapshot, Workload};
-use crate::phrase::{self, Text, few, kubectl, text};
+use crate::model::{Code, FindingRef, Resource, Snapshot, Workload};
+use crate::phrase::{self, Flags, Text, few, kubectl, text};
 use crate::planner::{self, Situation};
 use crate::ui::Written;
 use crate::view::text;
@@ -127,10 +128,16 @@ impl StatusView<'_> {
         }
         let mut hint = None;
         for sets in snapshot.databases() {
-            let reports = Report::of_sets(analysis.database(&sets).sets);
+            let mut reports = Report::of_sets(analysis.database(&sets).sets);
+            let container = self.args.probes.engine.container.as_deref();
+            advise::check_commands(snapshot, &criteria, container, &mut reports);
             let first: &Workload = sets[0];
             let report = Report::of_database(&reports).into_owned();
-            let state = state_of(report, self.situation(snapshot, first).as_ref());
+            let state = state_of(
+                report,
+                self.situation(snapshot, first).as_ref(),
+                self.context.ui.flags(),
+            );
             let namespace = &first.meta.namespace;
             let name = first.database_name();
             let status = || {
@@ -192,7 +199,7 @@ impl StatusView<'_> {
 }
 
 /// Decides whether a database is waited for.
-fn state_of(mut report: Report, situation: Option<&Situation<'_>>) -> State {
+fn state_of(mut report: Report, situation: Option<&Situation<'_>>, flags: &Flags) -> State {
     // A drain causes some precautions: members that have moved may share a node.
     report
         .findings
@@ -205,7 +212,13 @@ fn state_of(mut report: Report, situation: Option<&Situation<'_>>) -> State {
     report
         .findings
         .retain(|finding| finding.code != Code::VolumeNodeCordoned);
-    let lasting = report.doubt();
+    let cure = report
+        .first_problem()
+        .and_then(|problem| problem.next.as_ref());
+    let lasting = report.doubt().map(|doubt| match cure {
+        Some(cure) => format!("{doubt}; run {}", cure.line().render(flags)),
+        None => doubt,
+    });
     if situation.is_some_and(planner::is_locked_out) {
         return match (&report.rows[..], lasting) {
             ([_, _, ..], Some(why)) => State::Unseen(why),
@@ -214,7 +227,11 @@ fn state_of(mut report: Report, situation: Option<&Situation<'_>>) -> State {
         };
     }
 
-    report.findings.retain(|finding| finding.code.may_pass());
+    // Sentinels never forget the former pods that deprive them of a majority.
+    let lasts = |cause: &FindingRef| cause.code == Code::SentinelStale;
+    report
+        .findings
+        .retain(|finding| finding.code.may_pass() && !finding.caused_by.iter().any(lasts));
     match report.doubt().or_else(|| planner::out_of_sync(situation?)) {
         Some(why) => State::Pending(why),
         None => State::Reached(lasting),

@@ -1,10 +1,12 @@
 //! Findings from the ring: members that are down or changing, schema, replication.
 
+use itertools::Itertools;
+
 use super::description::Replication;
 use super::ring::{Liveness, Phase};
-use super::topology::{ProbedPod, ProbedPods, RingMember, RingView};
+use super::topology::{ProbedPod, ProbedPods, RingMember, RingView, dead_without_pod};
 use crate::engine::addition::restarting_non_members;
-use crate::model::{Code, Finding, Known, Severity, Workload};
+use crate::model::{Code, Finding, Known, Severity, Variant, Workload};
 use crate::phrase::{agree, few};
 
 /// Returns all findings of the ring.
@@ -19,6 +21,9 @@ pub(super) fn collect(
         found.extend(membership_change(workload, probed_pods, member));
     }
     found.extend(view.split.as_ref().map(|split| {
+        if let Some(alone) = started_alone(probed_pods, view) {
+            return alone;
+        }
         Finding::sentence(
             Severity::Critical,
             Code::SeparateCluster,
@@ -40,6 +45,27 @@ pub(super) fn collect(
     found.extend(check_schema(workload, probed_pods));
     found.extend(check_single_copies(workload, probed_pods, view));
     found
+}
+
+/// A seed that has lost its volume: it lists only itself, and the others list its former node.
+fn started_alone(probed_pods: &ProbedPods<'_>, view: &RingView<'_>) -> Option<Finding> {
+    let is_alone =
+        |probed: &&ProbedPod<'_>| probed.server().is_some_and(|ring| ring.nodes.len() == 1);
+    let alone = probed_pods.iter().filter(is_alone).exactly_one().ok()?;
+    let former = dead_without_pod(view).exactly_one().ok()?;
+    let predicate = "has started a ring of its own on an empty volume";
+    let why = "its clients find no data";
+    Some(
+        pod_finding(
+            Severity::Critical,
+            Code::SeparateCluster,
+            alone,
+            predicate,
+            why,
+        )
+        .variant(Variant::StartedEmpty)
+        .evidence(format!("the others list {} as down", former.node.address)),
+    )
 }
 
 fn pod_finding(

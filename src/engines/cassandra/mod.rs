@@ -12,9 +12,10 @@ mod description;
 mod findings;
 mod info;
 mod netstats;
-mod nodetool;
+pub(super) mod nodetool;
 mod objections;
 mod removal;
+mod replacement;
 mod ring;
 mod topology;
 
@@ -76,9 +77,8 @@ pub(super) const ENGINE: Engine = Engine {
     read: topology::topology,
     removal: RemovalMethod::Steps(removal::removal),
     conditions: &[judge::<WithId<removal::NodeState>>],
-    resync: Resync::Never(
-        "a Cassandra node with an empty volume joins as a new node, unless replace_address is set",
-    ),
+    resync: Resync::Verified(replacement::rebuild),
+    clients: nodetool::CLIENTS,
     role_probes: &[nodetool::Query::Status.id()],
     operations: nodetool::OPERATIONS,
     fixed_settings: FixedSettings::JVM,

@@ -1,5 +1,7 @@
 //! The nodetool probes and their output.
 
+use crate::engine::clients::Clients;
+use crate::engine::operation::Parameter::Word;
 use crate::engine::operation::operations;
 use crate::engine::script::{change_argv, probe_argv};
 use crate::engine::{ProbeAnswers, StopRequest, answer};
@@ -26,6 +28,28 @@ const DRAIN_SCRIPT: &str = concat!(
     include_str!("nodetool.sh"),
     "attempt run_nodetool drain\nok\n"
 );
+
+const NODETOOL: &str = concat!(
+    include_str!("../env_or_file.sh"),
+    include_str!("nodetool.sh")
+);
+const REMOVE: &str = include_str!("remove-node.sh");
+const RELOAD_SEEDS: &str = include_str!("reload-seeds.sh");
+const REPAIR: &str = include_str!("repair.sh");
+
+/// The repair that removes the node with a host ID, and makes the ring look for its successor.
+pub(crate) const REMOVE_NODE: &str = "remove-node";
+
+/// The repair that gives a new node all its rows.
+pub(crate) const REPAIR_NODE: &str = "repair-node";
+
+pub(super) const CLIENTS: Clients = Clients {
+    repairs: &[
+        (REMOVE_NODE, &[NODETOOL, REMOVE, RELOAD_SEEDS]),
+        (REPAIR_NODE, &[NODETOOL, REPAIR]),
+    ],
+    ..Clients::PORTS_ONLY
+};
 
 /// Last line of complete output.
 const END: &str = "end";
@@ -80,6 +104,12 @@ impl Query {
 operations! {
     DECOMMISSION = "cassandra.decommission" () => |args| change_argv(DECOMMISSION_SCRIPT, args);
     DRAIN = "cassandra.drain" () => |args| change_argv(DRAIN_SCRIPT, args);
+    REMOVE_DEAD_NODE = "cassandra.remove-node" (Word)
+        => |args| change_argv(&[NODETOOL, REMOVE, "ok\n"].concat(), args);
+    FIND_NEW_NODE = "cassandra.reload-seeds" ()
+        => |args| change_argv(&[NODETOOL, RELOAD_SEEDS, "ok reloaded\n"].concat(), args);
+    REPAIR_NEW_NODE = "cassandra.repair" ()
+        => |args| change_argv(&[NODETOOL, "receive\n", REPAIR, "ok\n"].concat(), args);
 }
 
 /// Plans `nodetool drain`: the other nodes stop sending requests, and the next start has no commit

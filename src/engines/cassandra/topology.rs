@@ -198,6 +198,9 @@ pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutp
             .collect(),
         cluster: summary(&probed_pods, &view),
         members_without_pod: members_without_pod(&view),
+        member_ids: dead_without_pod(&view)
+            .map(|member| (display(member), member.node.host_id.clone()))
+            .collect(),
         listed_hosts: view
             .members
             .values()
@@ -352,12 +355,16 @@ fn members_without_pod(view: &RingView<'_>) -> Known<Vec<String>> {
     if view.members.is_empty() {
         return Known::unknown(NO_RING_VIEW);
     }
-    let dead = view
-        .members
-        .values()
-        .filter(|member| member.pod.is_none() && member.node.liveness == Liveness::Down);
-    Known::Value(
-        dead.map(|member| format!("{} (host ID {})", member.node.address, member.node.host_id))
-            .collect(),
-    )
+    Known::Value(dead_without_pod(view).map(display).collect())
+}
+
+pub(super) fn dead_without_pod<'v>(
+    view: &'v RingView<'_>,
+) -> impl Iterator<Item = &'v RingMember<'v>> {
+    let members = view.members.values();
+    members.filter(|member| member.pod.is_none() && member.node.liveness == Liveness::Down)
+}
+
+fn display(member: &RingMember<'_>) -> String {
+    format!("{} (host ID {})", member.node.address, member.node.host_id)
 }

@@ -4,7 +4,7 @@ use super::node::Settings;
 use super::topology::{ClusterView, ProbedPods, Product};
 use crate::engine::answer::identifier;
 use crate::engine::voting_group::leaderless_findings;
-use crate::model::{Code, Finding, Known, Severity, Workload};
+use crate::model::{Code, Finding, Known, Severity, Variant, Workload};
 use crate::phrase::{count, few};
 
 /// Value that the ECK operator writes when no node is excluded.
@@ -82,16 +82,21 @@ fn check_health(workload: &Workload, view: &ClusterView) -> Option<Finding> {
             "shards have fewer copies than configured: losing another node can lose data"
         }
     };
-    Some(
-        Finding::sentence(
-            severity,
-            Code::ShardsUnassigned,
-            workload.database_subject(),
-            message,
-        )
-        .evidence(evidence)
-        .why(why),
+    let finding = Finding::sentence(
+        severity,
+        Code::ShardsUnassigned,
+        workload.database_subject(),
+        message,
     )
+    .evidence(evidence);
+    let is_alone = workload.replicas == 1
+        && workload.database.is_none()
+        && view.nodes.value().is_some_and(|rows| rows.len() == 1);
+    if is_alone && severity == Severity::Warning && health.initializing_shards == 0 {
+        let why = "its only node cannot hold the replicas of its shards, so it never turns green";
+        return Some(finding.variant(Variant::OnlyNode).why(why));
+    }
+    Some(finding.why(why))
 }
 
 fn check_single_copies(workload: &Workload, view: &ClusterView) -> Option<Finding> {

@@ -87,6 +87,7 @@ pub(super) const ENGINE: Engine = Engine {
     }),
     precondition_probe: Some(node::movability_probe),
     role_probes: &[node::ID],
+    clients: operations::CLIENTS,
     operations: operations::OPERATIONS,
     fixed_settings: FixedSettings::JVM,
     peer_ports: &[9300],

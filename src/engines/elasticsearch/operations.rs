@@ -3,6 +3,7 @@
 use serde_json::json;
 
 use super::removal::{ENABLE, EXCLUDE};
+use crate::engine::clients::{Clients, Cure, Trouble};
 use crate::engine::operation::Parameter::{Optional, Text, Word};
 use crate::engine::operation::operations;
 use crate::engine::script::change_argv;
@@ -13,6 +14,28 @@ const SCRIPT: &str = concat!(
     include_str!("client.sh"),
     include_str!("change.sh")
 );
+
+/// The repair that lets the number of replicas follow the number of nodes.
+const FIT_REPLICAS: &str = "fit-replicas";
+
+pub(super) const CLIENTS: Clients = Clients {
+    repairs: &[(
+        FIT_REPLICAS,
+        &[
+            include_str!("../env_or_file.sh"),
+            include_str!("client.sh"),
+            include_str!("fit-replicas.sh"),
+        ],
+    )],
+    cure: |trouble| {
+        matches!(trouble, Trouble::NoPlaceForReplicas).then(|| Cure {
+            action: "give the indices a replica only while there is a second node \
+                     (auto_expand_replicas 0-1); set that in their templates, too",
+            program: FIT_REPLICAS.to_owned(),
+        })
+    },
+    ..Clients::PORTS_ONLY
+};
 
 operations! {
     SET_EXCLUSIONS = "elasticsearch.set-exclusions" (Optional(&Text))

@@ -296,7 +296,8 @@ pub(super) fn rebuild(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) 
         Ok(Rebuild {
             rehearsal: Some(HelperTask::alone(description, VERSION.with(&[]))),
             before,
-            after: vec![member.promote()],
+            // A learner refuses the request of `etcdctl endpoint health`.
+            admission: Some(member.promote()),
             ..joining
         })
     };

@@ -102,6 +102,8 @@ pub(super) fn directories(container: &ContainerSpec) -> Result<[&str; 2], Object
     let data = match container.data_directory.as_deref() {
         _ if is_inherited("ETCD_DATA_DIR") => "",
         Some(path) if !path.contains('$') => path,
+        // The helper pod gets the same `envFrom`.
+        None if container.has_outside_settings => "",
         Some(_) | None => return Err(unknown("data", "--data-dir", "ETCD_DATA_DIR")),
     };
     let log = match container.wal_directory.as_deref() {

@@ -25,7 +25,8 @@ pub(super) fn addition(answers: &ProbeAnswers<'_>, request: &AdditionRequest<'_>
         let why = "the primary or its host name is unknown";
         let objection = Rule::NoPrimary
             .unknown(why)
-            .requirement("a standby must reach the primary");
+            .requirement("a standby must reach the primary")
+            .fix("a pod has a host name only if the headless Service in `serviceName` exists");
         return Addition::new(OldVolume::Unknown(why.to_owned())).refuse(objection);
     };
     let own_slot = slot_name(name);

@@ -95,7 +95,13 @@ case $answer in *role:slave*)
       case $name in [Rr][Ee][Pp][Ll][Ii][Cc][Aa][Oo][Ff] | [Ss][Ll][Aa][Vv][Ee][Oo][Ff] | include) lines=$((lines + 1)) ;; esac
     done <"$own_file"
     printf '== replicaof\n%s\n' "$lines"
-  fi ;;
+  fi
+  # Not among the other commands: `print_reply` would take the name of a counter for an error.
+  errors=$(cli INFO errorstats </dev/null)
+  case $errors in *errorstat_READONLY:count=*)
+    errors=${errors#*errorstat_READONLY:count=}
+    printf '== refused-writes\n%s\n' "${errors%%[!0-9]*}" ;;
+  esac ;;
 esac
 case $clients in *' name=sentinel-'*) ;; *) scope= ;; esac
 if [ "$scope" = with-sentinels ]; then

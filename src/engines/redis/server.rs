@@ -65,6 +65,8 @@ pub(super) struct Server {
     pub(super) connections: Option<Connections>,
     /// The lines of its configuration file that may name a master. Reported by replicas only.
     pub(super) replicaof_lines: Known<u32>,
+    /// The writes that it has refused as a replica since its start.
+    pub(super) refused_writes: u64,
     /// The number of sentinels that are connected to it.
     pub(super) sentinels: Known<u32>,
     /// The path of its snapshot. The append-only file is beside it.
@@ -251,6 +253,9 @@ impl Server {
             connections: connections(&info("connections"), &replication),
             sentinels: number(parts, "sentinels"),
             replicaof_lines: number(parts, "replicaof"),
+            refused_writes: number(parts, "refused-writes")
+                .value()
+                .map_or(0, |all| *all),
             keys: all_keys(parts),
             recorded_keys: number(parts, "recorded-keys"),
             next_start: NextStart::of(parts),

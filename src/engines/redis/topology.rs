@@ -220,6 +220,7 @@ pub(super) fn base_member(
     let mut member = Member {
         sessions,
         connections: server.connections,
+        refused_writes: server.refused_writes,
         position: Some(server.offset.to_string()),
         history_id: Some(identifier(&server.replication_id)),
         keys: server.keys.value().copied(),

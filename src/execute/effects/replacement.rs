@@ -454,7 +454,11 @@ impl Replacement<'_> {
             ))),
             // A quota counts the deleted PVC for a moment.
             Err(error) if error.is_quota_exceeded() => Ok(StageProgress::Waiting(text!(
-                "a ResourceQuota has no room for pvc/{name} yet"
+                "a ResourceQuota has no room for pvc/{name} yet; if this lasts, raise it: {}",
+                kubectl(
+                    "describe resourcequota -n {}",
+                    &[&self.hold.plan.workload.namespace]
+                )
             ))),
             Err(error) => Err(error),
         }

@@ -10,7 +10,7 @@ use crate::planner::Situation;
 const STOP_TIMEOUT: Timeout = Timeout::seconds(120);
 
 /// Asks the engine how a member gets its data onto empty volumes.
-pub(crate) fn plan_fill(situation: &Situation<'_>, name: &PodName) -> Rebuild {
+pub(crate) fn plan_fill(situation: &Situation<'_>, name: &PodName, is_absent: bool) -> Rebuild {
     let servers: Vec<_> = situation
         .database
         .rows
@@ -21,6 +21,7 @@ pub(crate) fn plan_fill(situation: &Situation<'_>, name: &PodName) -> Rebuild {
         workload: situation.workload,
         name,
         container: &situation.container_of(name),
+        is_absent,
         servers: &servers,
     };
     situation.with_answers(|answers| situation.engine.rebuild(answers, &request))

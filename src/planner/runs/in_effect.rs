@@ -98,7 +98,13 @@ impl<'a> InEffect<'a> {
             if self.can_continue_without_old_volumes() {
                 return None;
             }
-            return self.failed_node_of_member(self.run.former_primary()?);
+            // Nobody can tell whether the candidate was promoted, so it must be fenced.
+            let may_be_promoted = plan.new_primary().filter(|_| {
+                self.run.has_started_point_of_no_return() && plan.exchanged_primary().is_none()
+            });
+            let members = [self.run.former_primary(), may_be_promoted];
+            let mut members = members.into_iter().flatten();
+            return members.find_map(|member| self.failed_node_of_member(member));
         }
         if plan.exchanged_primary().is_none() {
             return self.failed_node_of_member(plan.new_primary().or(self.run.former_primary())?);
@@ -135,6 +141,14 @@ impl<'a> InEffect<'a> {
     /// Whether the primary of a switchover by exchange can return, and loses nothing.
     pub fn can_return(&self) -> bool {
         !self.run.plan.goal.is_failover() && self.way_back() == Some(WayBack::Lossless)
+    }
+
+    /// Whether the primary can return without any new PVC.
+    pub fn can_return_with_own_claims(&self) -> bool {
+        self.can_return()
+            && self
+                .of_primary()
+                .is_some_and(|one| self.has_old_volume(one))
     }
 
     /// A PVC that the run has taken apart, and that only `resume` or `undo` would bind again.
@@ -532,6 +546,14 @@ impl<'a> InEffect<'a> {
                     && service.early_member().is_some()
             });
             return snapshot.has_read(Resource::Services).then_some(is_open);
+        }
+        if let Effect::SetServiceSelector {
+            service, key, to, ..
+        } = effect
+        {
+            let mut services = snapshot.services.iter();
+            let found = services.find(|found| found.meta.uid == service.uid)?;
+            return Some(found.selector.get(key) == Some(to));
         }
         if let Effect::Cordon { node, cordoned } = effect {
             let mut nodes = snapshot.nodes.iter();

@@ -551,7 +551,7 @@ fn describe(event: &Event) -> Text {
         "{kind}/{} reports {}: {}",
         name_or_quote(&event.name),
         name_or_quote(&event.reason),
-        event.message
+        event.message.both_ends()
     )
 }
 

@@ -100,13 +100,44 @@ impl Namespace {
     /// Waits for a finding with the words `cause`, and returns the first change on that screen.
     #[track_caller]
     pub(crate) fn printed_cure(&self, set: &str, cause: &str) -> String {
-        eventually(cause, || {
+        let cure = eventually(cause, || {
             let report = self.try_report(set, &[])?;
             if !short(&report).contains(cause) {
                 return Err(short(&report));
             }
             first_change(&report).ok_or_else(|| format!("no command in {}", report["findings"]))
-        })
+        });
+        self.save_snapshot(set);
+        cure
+    }
+
+    /// Waits until the first screen that everybody types has a text, and returns it without its
+    /// line breaks.
+    #[track_caller]
+    pub(crate) fn until_plain_status_shows(&self, text: &str) -> String {
+        let screen = eventually(text, || {
+            let screen = self.stateful(&["status"]).combined();
+            let words = screen.split_whitespace().filter(|word| *word != "|");
+            let line = words.collect::<Vec<_>>().join(" ");
+            if line.contains(text) {
+                Ok(line)
+            } else {
+                Err(screen)
+            }
+        });
+        assert_eq!(self.stateful(&["status", "--check"]).code, 8);
+        self.save_snapshot("db");
+        screen
+    }
+
+    fn save_snapshot(&self, set: &str) {
+        if let Ok(directory) = std::env::var("LIVE_SNAPSHOTS") {
+            self.screen(set);
+            let file = format!("{directory}/{}.json", self.name);
+            let arguments = ["report", set, "--logs", "--file", &file, "--yes"];
+            let mut program = self.program("kubectl-stateful");
+            CommandResult::of(program.args(arguments).args(["-n", &self.name]), |_| ()).ok();
+        }
     }
 
     /// Types a line into a shell, with the permissions of the program, and returns its output. The

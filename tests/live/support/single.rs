@@ -33,6 +33,15 @@ impl Single {
         check: "insert into orders values (0); select count(*) from orders where id > 0",
     };
 
+    /// As applications bundle it: the superuser and the database are called `shop`.
+    pub(crate) const POSTGRES_OF_SHOP: Self = Self {
+        variables: "{name: PGDATA, value: /var/lib/postgresql/data/pgdata}, {name: POSTGRES_USER, \
+                    value: shop}, {name: POSTGRES_PASSWORD, valueFrom: {secretKeyRef: {name: db, \
+                    key: password}}}",
+        client: r#"PGCONNECT_TIMEOUT=10 PGPASSWORD=$1 psql -h db -U shop -XAtqc "$0""#,
+        ..Self::POSTGRES
+    };
+
     pub(crate) const MARIADB: Self = Self {
         name: "mariadb",
         tag: "10.11",

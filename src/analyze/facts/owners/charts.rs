@@ -23,7 +23,6 @@ const VALUES: &[(&str, &str, &str)] = &[
     ("elasticsearch", "ingest", "ingest.replicaCount"),
     ("elasticsearch", "master", "master.replicaCount"),
     ("elasticsearch", "", "replicas"),
-    ("etcd", "", "replicaCount"),
     ("kafka", "broker", "broker.replicaCount"),
     ("kafka", "controller-eligible", "controller.replicaCount"),
     ("mariadb", "secondary", "secondary.replicaCount"),

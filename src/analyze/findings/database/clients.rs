@@ -1,15 +1,18 @@
 //! Servers that respond to their administrator, while a client cannot log in or write.
 
+use itertools::Itertools;
+
 use crate::analyze::facts::context::{DatabaseContext, SetContext};
+use crate::analyze::is_primary_label;
 use crate::engine::Engine;
 use crate::engine::answer::identifier;
-use crate::engine::clients::{Observation, RESET_PASSWORD, Trouble};
+use crate::engine::clients::{Blocker, Observation, RESET_PASSWORD, Trouble, Worker};
 use crate::engines;
 use crate::model::{
     Call, Code, Command, Finding, Known, Member, Meta, Pod, Remedy, Request, Role, Severity,
     Topology, Variant,
 };
-use crate::phrase::{bytes, command, count, is_plain, stateful_exec};
+use crate::phrase::{bytes, command, count, duration, is_plain, stateful_exec};
 
 /// The largest `autovacuum_freeze_max_age`: autovacuum has failed if a database gets older.
 const OLD_TRANSACTION_AGE: u32 = 2_000_000_000;
@@ -17,6 +20,13 @@ const OLD_TRANSACTION_AGE: u32 = 2_000_000_000;
 /// PostgreSQL assigns no transaction IDs once only 3 million are left.
 /// <https://www.postgresql.org/docs/current/routine-vacuuming.html#VACUUM-FOR-WRAPAROUND>
 const FINAL_TRANSACTION_AGE: u32 = (1 << 31) - 1 - 3_000_000;
+
+/// Shorter waits for a lock are part of ordinary work.
+const LONG_WAIT_SECONDS: u32 = 30;
+
+/// The labels by which Patroni marks the pods of a Citus cluster, and those of one of its groups.
+const CLUSTER_LABEL: &str = "cluster-name";
+const GROUP_LABEL: &str = "citus-group";
 
 /// A member with a pod.
 struct Server<'s> {
@@ -83,10 +93,10 @@ pub(crate) fn add_cures(
     findings: &mut [Finding],
 ) {
     for server in servers(database, context, engine, topology) {
-        for finding in findings
-            .iter_mut()
-            .filter(|finding| finding.subject.is_pod(&server.member.pod))
-        {
+        for finding in findings.iter_mut().filter(|finding| {
+            finding.subject.is_pod(&server.member.pod)
+                || finding.variant == Some(Variant::OnlyNode) && topology.members.len() == 1
+        }) {
             server.add_cure(finding);
         }
     }
@@ -129,10 +139,112 @@ impl Server<'_> {
                 recorded,
                 actual,
             } => Some(self.collation(database, recorded, actual)),
+            Observation::Locks {
+                waiting,
+                seconds,
+                blocker,
+            } => self.locks(waiting, seconds, blocker),
+            Observation::Errors { counter, number } => Some(
+                Finding::new(
+                    Severity::Warning,
+                    Code::ErrorsRepeat,
+                    self.pod,
+                    "has recently counted errors",
+                )
+                .evidence(format!("{} is {number}", identifier(counter))),
+            ),
+            Observation::UnreachableWorker(worker) => Some(self.unreachable(worker)),
         }
     }
 
+    fn locks(&self, waiting: u32, seconds: u32, blocker: Option<Blocker<'_>>) -> Option<Finding> {
+        if seconds < LONG_WAIT_SECONDS {
+            return None;
+        }
+        let predicate = format!(
+            "has {} waiting for a lock, for up to {}",
+            count(waiting, "session"),
+            duration(seconds)
+        );
+        let mut finding = Finding::new(
+            Severity::Warning,
+            Code::SessionsBlocked,
+            self.pod,
+            predicate,
+        );
+        // A transaction that is younger than the wait has not caused it.
+        let Some(blocker) = blocker.filter(|one| one.is_certain || one.seconds >= seconds) else {
+            return Some(finding);
+        };
+
+        finding.evidence = Some(format!(
+            "{} session {} of user {}, {} in a transaction of {}",
+            if blocker.is_certain {
+                "it is held by"
+            } else {
+                "the oldest transaction is that of"
+            },
+            blocker.session,
+            identifier(blocker.user),
+            if blocker.is_idle { "idle" } else { "active" },
+            duration(blocker.seconds)
+        ));
+        let session = blocker.session;
+        finding.options.extend(self.cure(Trouble::Lock { session }));
+        Some(finding)
+    }
+
+    fn unreachable(&self, worker: Worker<'_>) -> Finding {
+        let Worker {
+            database,
+            node,
+            group,
+            host,
+            port,
+        } = worker;
+        let predicate = format!("gets no response from worker {group}");
+        let finding = Finding::new(Severity::Critical, Code::DataUnserved, self.pod, predicate)
+            .why("queries of its shards fail");
+        let listed = format!("pg_dist_node has {}:{port}", identifier(host));
+        let moved = self
+            .primary_of_group(group)
+            .filter(|pod| !pod.is_host(host) && is_plain(database))
+            .and_then(|pod| Some((pod, pod.ip.as_ref()?)));
+        let Some((pod, address)) = moved else {
+            let update = "bring that worker back, or give the coordinator its new address with \
+                          `citus_update_node`";
+            return finding.evidence(listed).option(update, None);
+        };
+
+        let update = command(
+            "psql -d {} -c \"SELECT citus_update_node({}, '{}', {})\"",
+            &[&database, &node, address, &port],
+        );
+        finding
+            .evidence(format!("{listed}, and {} is at {address}", pod.meta.name))
+            .option("give the coordinator that address", self.exec(&update))
+    }
+
+    /// The ready pod that Patroni has labelled as the primary of a Citus group.
+    fn primary_of_group(&self, group: u32) -> Option<&Pod> {
+        let cluster = self.pod.meta.labels.get(CLUSTER_LABEL)?;
+        let is_primary = |pod: &&Pod| {
+            let labels = &pod.meta.labels;
+            pod.is_ready()
+                && labels.get(CLUSTER_LABEL) == Some(cluster)
+                && labels.get(GROUP_LABEL) == Some(&group.to_string())
+                && labels
+                    .iter()
+                    .any(|(key, value)| is_primary_label(key, value))
+        };
+        let pods = self.context.index.pods_in(self.context.namespace());
+        pods.iter().filter(is_primary).exactly_one().ok()
+    }
+
     fn add_cure(&self, finding: &mut Finding) {
+        if finding.variant == Some(Variant::OnlyNode) {
+            finding.options = Vec::from_iter(self.cure(Trouble::NoPlaceForReplicas));
+        }
         if finding.code == Code::PersistenceFails {
             let trouble = if finding.variant == Some(Variant::AppendOnly) {
                 Trouble::RewriteFailed

@@ -72,13 +72,18 @@ pub(super) fn unrouted(service: &Service, predicate: &str) -> Finding {
         .why("its clients cannot connect")
 }
 
-fn wrong_port<'a>(context: &SetContext<'a>, service: &Service, pod: &'a Pod) -> Option<Finding> {
+fn listening_ports(context: &SetContext<'_>, pod: &Pod) -> BTreeSet<u16> {
     let mut listening = BTreeSet::new();
     for observation in Observation::all(context.index.outputs(pod)) {
         if let Observation::Listens(port) | Observation::Loopback(port) = observation {
             listening.insert(port);
         }
     }
+    listening
+}
+
+fn wrong_port(context: &SetContext<'_>, service: &Service, pod: &Pod) -> Option<Finding> {
+    let listening = listening_ports(context, pod);
     // A server may listen on ports that its pod does not declare.
     let is_dead = |port: &&ServicePort| match port.target_in(&pod.containers) {
         Some(target) => !listening.is_empty() && !listening.contains(&target),
@@ -142,12 +147,13 @@ fn wrong_selector(
         .selector
         .iter()
         .find(|(key, value)| pod.meta.labels.get(*key) != Some(*value))?;
-    let declared = declared_ports(pod);
+    let mut open = declared_ports(pod);
+    open.extend(listening_ports(context, pod));
     let has_port = service
         .ports
         .iter()
         .filter_map(|port| port.target_in(&pod.containers))
-        .any(|target| declared.contains(&target));
+        .any(|target| open.contains(&target));
     let has_endpoint = context.index.snapshot().endpoints.iter().any(|endpoint| {
         endpoint.service == service.meta.name && endpoint.namespace == service.meta.namespace
     });

@@ -11,6 +11,8 @@ pub(crate) mod replication;
 pub(crate) mod responses;
 pub(crate) mod scaled_away;
 pub(crate) mod separation;
+pub(crate) mod server_errors;
 pub(crate) mod slots;
+pub(crate) mod unconfirmed;
 pub(crate) mod unsaved;
 pub(crate) mod writes;

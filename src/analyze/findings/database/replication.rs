@@ -9,7 +9,7 @@ use super::scaled_away::external_source;
 use super::slots;
 use crate::analyze::facts::context::{DatabaseContext, OrdinalContext};
 use crate::analyze::facts::leadership::{
-    Divergence, Leadership, ReplicationState, is_disconnected, is_leader, is_receiving,
+    Divergence, Leadership, ReplicationState, is_disconnected, is_leader,
 };
 use crate::analyze::{Criteria, names};
 use crate::model::{
@@ -241,7 +241,11 @@ impl ReplicationCheck<'_, '_> {
     /// Reports that no primary responded. If a replica still receives changes, a primary is
     /// probably running.
     fn no_known_primary(&self, unresponsive: &[&Member]) -> Finding {
-        let any_receiving = self.topology.members.iter().any(is_receiving);
+        let any_receiving = self
+            .topology
+            .members
+            .iter()
+            .any(Member::receives_from_primary);
         let severity = if any_receiving {
             Severity::Warning
         } else {

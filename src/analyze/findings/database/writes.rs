@@ -7,13 +7,16 @@ use crate::analyze::facts::context::{DatabaseContext, OrdinalContext, SetContext
 use crate::analyze::facts::role_reset;
 use crate::analyze::facts::route::{
     POD_NAME_LABEL, Routes, is_for_writes, is_named_for_reads, is_primary_label,
-    is_rather_for_writes, is_role_key,
+    is_rather_for_writes, is_role_key, is_without_writers,
 };
 use crate::engines;
 use crate::model::{
-    Change, Code, Command, Finding, PodName, Resource, Role, Service, Severity, Subject, Topology,
-    Verb,
+    Change, Code, Command, Finding, Member, PodName, Resource, Role, Service, Severity, Subject,
+    Topology, Verb,
 };
+
+/// A person who tries a replica causes fewer.
+const MIN_REFUSED_WRITES: u64 = 5;
 
 pub(crate) fn find(
     database: &DatabaseContext<'_>,
@@ -49,7 +52,8 @@ pub(crate) fn find(
         findings.extend(
             find_former_primary(database, context, topology, primary)
                 .or_else(|| find_unrouted(context, primary))
-                .or_else(|| find_unlisted(context, primary)),
+                .or_else(|| find_unlisted(context, primary))
+                .or_else(|| find_shared(database, context, topology, primary)),
         );
     } else if let Some(primary) = primary.filter(|_| !context.has_active_run()) {
         findings.extend(find_unrouted(context, primary));
@@ -336,6 +340,66 @@ fn find_unlisted(context: &SetContext<'_>, primary: &str) -> Option<Finding> {
             "let the failover manager write its endpoints, or give it its own labels as its \
              selector",
             None,
+        ),
+    )
+}
+
+/// Finds the only way for clients, if it also leads to replicas that have refused their writes.
+fn find_shared(
+    database: &DatabaseContext<'_>,
+    context: &SetContext<'_>,
+    topology: &Topology,
+    primary: &str,
+) -> Option<Finding> {
+    let refusing = || topology.members.iter().filter(|one| one.refused_writes > 0);
+    // The clients of a failover manager ask it for the primary.
+    if refusing().next().is_none() || !topology.has_manual_roles() {
+        return None;
+    }
+    let pod = context.ordinal_of(&primary.into())?.pod?;
+    let routes = database.routes();
+    if !routes.to(&pod.name()).value()?.exclusive.is_empty() {
+        return None;
+    }
+
+    let refused = |service: &Service| -> u64 {
+        let is_selected = |member: &&Member| {
+            let pod = database.ordinal_of(&member.pod).and_then(|one| one.pod);
+            pod.is_some_and(|pod| service.selects(pod))
+        };
+        let members = refusing().filter(is_selected);
+        members
+            .map(|one| one.refused_writes)
+            .fold(0, u64::saturating_add)
+    };
+    let services = context
+        .index
+        .services_selecting(context.namespace(), &pod.meta.labels);
+    let service = services.into_iter().find(|service| {
+        !service.is_headless()
+            && !is_named_for_reads(service)
+            && !is_without_writers(service)
+            && refused(service) >= MIN_REFUSED_WRITES
+    })?;
+
+    let name = service.meta.name.clone();
+    let only_primary = context.change(Change::Select {
+        service: name.clone(),
+        labels: [(POD_NAME_LABEL.to_owned(), Some(primary.to_owned()))].into(),
+    });
+    let predicate = "leads to the replicas too";
+    Some(
+        Finding::new(
+            Severity::Warning,
+            Code::WritesToReplica,
+            Subject::Service(name),
+            predicate,
+        )
+        .evidence(format!("they have refused {} writes", refused(service)))
+        .why(format!("no Service leads only to the primary, {primary}"))
+        .option(
+            format!("if its clients write, select only {primary}, also in the manifest"),
+            only_primary,
         ),
     )
 }

@@ -71,7 +71,7 @@ pub(crate) fn find(
         || primary.is_none()
             && lost.is_none()
             && is_routed
-            && topology.primaries().count() == 1
+            && (topology.primaries().count() == 1 || is_complete_cluster(topology))
             && (topology.members.iter()).all(|one| one.receiving != Some(Known::Value(false)))
             && !orphaned.iter().any(|one| may_be_original(context, one))
         || primary.is_none()
@@ -134,6 +134,21 @@ pub(crate) fn find(
     } else {
         finding.why(why)
     });
+}
+
+/// Whether peers report that they miss no member and no data.
+fn is_complete_cluster(topology: &Topology) -> bool {
+    let misses_nobody = topology
+        .members_without_pod
+        .value()
+        .is_some_and(Vec::is_empty);
+    topology.is_peer_cluster()
+        && misses_nobody
+        && !topology.findings.iter().any(Finding::is_acute)
+        && topology
+            .members
+            .iter()
+            .all(|one| one.role.value().is_some())
 }
 
 /// A primary that is down may be in another StatefulSet of the database.

@@ -4,6 +4,7 @@ use crate::analyze::facts::context::{OrdinalContext, SetContext};
 use crate::analyze::facts::revisions::{find_blocking_pod, is_outdated, is_updated};
 use crate::analyze::facts::upgrade::{Servers, working_pods};
 use crate::analyze::facts::{Rollout, owners};
+use crate::analyze::findings::last_change;
 use crate::analyze::names;
 use crate::engine::Engine;
 use crate::model::{
@@ -234,6 +235,8 @@ fn stuck_finding(context: &SetContext<'_>, command: Option<&Command>) -> Option<
     // Without a number, `rollout undo` selects the last template before this one, which may be
     // broken, too.
     let (action, rollback) = match command {
+        // The finding about the pod has the way back.
+        Some(_) if last_change::of(context, ordinal).is_some() => ("correct it", None),
         _ if has_upgraded_member(context) => (
             "correct it; do not go back, because a member already runs the new image",
             None,

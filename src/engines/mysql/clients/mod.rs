@@ -42,7 +42,12 @@ fn cure(trouble: Trouble<'_>) -> Option<Cure> {
                 limit.saturating_add(limit / 2)
             ),
         }),
+        Trouble::Lock { session } => Some(Cure {
+            action: "if it holds the lock, and its transaction may be rolled back, end that session",
+            program: format!("mysql -e 'KILL {session}'"),
+        }),
         Trouble::NoMemory { .. }
+        | Trouble::NoPlaceForReplicas
         | Trouble::SaveFailed
         | Trouble::RewriteFailed
         | Trouble::Wraparound

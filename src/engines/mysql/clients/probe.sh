@@ -4,6 +4,20 @@ log_in "SELECT VERSION(); SHOW GLOBAL VARIABLES WHERE Value = 'ON'
 for setting in read_only transaction_read_only tx_read_only; do
   case $reply in *[[:space:]]"$setting"[[:space:]]*) echo "read-only $setting" && break ;; esac
 done
+# The holder of a metadata lock is known only with instruments that MariaDB does not enable. Only MySQL 8 counts errors with their times.
+run_client --skip-column-names --force <<'SQL' 2>/dev/null
+SET SESSION lock_wait_timeout = 1;
+SELECT 'locks', COUNT(*), MAX(COALESCE(TIMESTAMPDIFF(SECOND, t.trx_wait_started, NOW()), p.TIME)),
+  (SELECT CONCAT_WS(' ', 'suspect', p.ID, IF(p.COMMAND = 'Sleep', 'idle', 'active'), TIMESTAMPDIFF(SECOND, t.trx_started, NOW()), REPLACE(p.USER, ' ', '?'))
+    FROM information_schema.innodb_trx AS t JOIN information_schema.processlist AS p ON p.ID = t.trx_mysql_thread_id
+    WHERE t.trx_state <> 'LOCK WAIT' AND COALESCE(p.STATE, '') NOT LIKE 'Waiting for % lock' ORDER BY t.trx_started LIMIT 1)
+  FROM information_schema.processlist AS p LEFT JOIN information_schema.innodb_trx AS t ON t.trx_mysql_thread_id = p.ID
+  WHERE p.STATE LIKE 'Waiting for % lock' OR t.trx_state = 'LOCK WAIT' HAVING COUNT(*) > 0;
+SELECT 'errors', ERROR_NAME, SUM_ERROR_RAISED FROM performance_schema.events_errors_summary_global_by_error
+  WHERE LAST_SEEN > NOW() - INTERVAL 5 MINUTE AND SUM_ERROR_RAISED >= 3 AND ERROR_NAME IN ('ER_RECORD_FILE_FULL', 'ER_DISK_FULL_NOWAIT',
+  'ER_OUT_OF_RESOURCES', 'ER_OUTOFMEMORY', 'ER_OUT_OF_SORTMEMORY', 'ER_CANT_CREATE_THREAD', 'ER_CANT_OPEN_FILE', 'ER_CRASHED_ON_USAGE',
+  'ER_CON_COUNT_ERROR', 'ER_HOST_IS_BLOCKED', 'ER_NET_PACKET_TOO_LARGE', 'ER_MAX_PREPARED_STMT_COUNT_REACHED', 'ER_TRANS_CACHE_FULL');
+SQL
 case $reply in *require_secure_transport*) needs_tls=1 ;; *) needs_tls="ssl_type = 'ANY'" ;; esac
 # An account that failed logins can lock is not tested.
 case $reply in

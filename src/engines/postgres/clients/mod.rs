@@ -72,6 +72,13 @@ fn cure(trouble: Trouble<'_>) -> Option<Cure> {
                      meanwhile",
             program: REFRESH_COLLATION.to_owned(),
         },
-        Trouble::NoMemory { .. } | Trouble::SaveFailed | Trouble::RewriteFailed => return None,
+        Trouble::Lock { session } => Cure {
+            action: "if its transaction may be rolled back, end that session",
+            program: format!("psql -c 'SELECT pg_terminate_backend({session})'"),
+        },
+        Trouble::NoMemory { .. }
+        | Trouble::SaveFailed
+        | Trouble::RewriteFailed
+        | Trouble::NoPlaceForReplicas => return None,
     })
 }

@@ -216,8 +216,7 @@ fn ready_to_stop(
     with_server(probed_pods, candidate, |new| {
         if old.in_recovery && new.in_recovery {
             return Verdict::broken(format!(
-                "{pod} is already a standby: run `undo` to make it the primary again, then promote \
-                 {candidate} again"
+                "{pod} has restarted as a standby before {candidate} was promoted"
             ));
         }
         let is_streaming = new

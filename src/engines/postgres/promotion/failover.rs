@@ -136,9 +136,15 @@ impl Failover<'_> {
 
     /// The old primary counts as stopped only once no standby streams from it.
     pub(in crate::engines) fn check_disconnected(&self) -> Vec<Objection> {
+        let standbys: Vec<&str> = self
+            .members()
+            .filter(|(_, server)| server.in_recovery)
+            .map(|(member, _)| member.pod.name.as_str())
+            .chain([self.candidate_name()])
+            .collect();
         let receiving = self
             .members()
-            .filter(|(_, server)| streams_from_non_candidate(server, self.candidate_name()));
+            .filter(|(_, server)| streams_from_other_than(server, &standbys));
         receiving
             .map(|(member, _)| {
                 self.failed_primary
@@ -508,11 +514,12 @@ pub(in crate::engines) fn describe_data_loss(from: &str, to: &str, loss: &DataLo
     }
 }
 
-/// Whether a standby streams from a server other than the candidate.
-fn streams_from_non_candidate(server: &Server, candidate: &str) -> bool {
+/// Whether a standby streams from a server that is none of these standbys.
+fn streams_from_other_than(server: &Server, standbys: &[&str]) -> bool {
     server.wal_receiver.as_ref().is_some_and(|receiver| {
         let host = receiver.sender_host.as_deref().unwrap_or_default();
-        receiver.status.as_deref() == Some("streaming") && host.split('.').next() != Some(candidate)
+        let pod = host.split('.').next().unwrap_or_default();
+        receiver.status.as_deref() == Some("streaming") && !standbys.contains(&pod)
     })
 }
 
@@ -531,6 +538,11 @@ pub(super) fn ready_to_promote(
     let Some((wal_end, replayed)) = candidate.wal_end().zip(candidate.replay_lsn) else {
         return Verdict::unknown(format!("WAL position of {pod} is unknown"));
     };
+    let standbys: Vec<&str> = probed_pods
+        .iter()
+        .filter(|one| one.server().is_some_and(|server| server.in_recovery))
+        .map(|one| one.pod.meta.name.as_str())
+        .collect();
     let others = probed_pods.except(pod).filter(|other| other.name() != from);
     for (name, server) in others
         .map(|other| (other.name(), other.answer()))
@@ -538,7 +550,7 @@ pub(super) fn ready_to_promote(
     {
         match server {
             Err(why) => return Verdict::unknown(format!("{name} does not respond ({why})")),
-            Ok(server) if streams_from_non_candidate(server, pod) => {
+            Ok(server) if streams_from_other_than(server, &standbys) => {
                 return Verdict::not_yet(format!("{name} still reports a connection to {from}"));
             }
             // The plan has compared a delayed standby, as far as that is possible.

@@ -3,6 +3,9 @@
 use super::CLIENT;
 use crate::engine::clients::{Clients, Cure, Listener, Opening, RESET_PASSWORD, Trouble};
 
+/// The repair that prints the password of a server as a rule for `ACL SETUSER`.
+pub(crate) const PASSWORD_HASH: &str = "password-hash";
+
 const ACCOUNTS: &str = concat!(
     include_str!("../../env_or_file.sh"),
     include_str!("accounts.sh")
@@ -10,10 +13,16 @@ const ACCOUNTS: &str = concat!(
 
 pub(super) const CLIENTS: Clients = Clients {
     probe: &[ACCOUNTS, CLIENT, include_str!("probe.sh")],
-    repairs: &[(
-        RESET_PASSWORD,
-        &[ACCOUNTS, CLIENT, include_str!("reset-password.sh")],
-    )],
+    repairs: &[
+        (
+            RESET_PASSWORD,
+            &[ACCOUNTS, CLIENT, include_str!("reset-password.sh")],
+        ),
+        (
+            PASSWORD_HASH,
+            &[ACCOUNTS, CLIENT, include_str!("password-hash.sh")],
+        ),
+    ],
     // Its data has no passwords.
     reset_while_stopped: None,
     cure,
@@ -46,6 +55,10 @@ fn cure(trouble: Trouble<'_>) -> Option<Cure> {
             action: "once the disk works, rewrite the append-only file",
             program: "redis-cli BGREWRITEAOF".to_owned(),
         }),
-        Trouble::ReadOnly { .. } | Trouble::Wraparound | Trouble::Collation => None,
+        Trouble::ReadOnly { .. }
+        | Trouble::Wraparound
+        | Trouble::Collation
+        | Trouble::Lock { .. }
+        | Trouble::NoPlaceForReplicas => None,
     }
 }

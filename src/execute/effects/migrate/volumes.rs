@@ -333,7 +333,7 @@ fn provisioning_status(claim: &Pvc) -> Option<String> {
         return None;
     }
     Some(format!(
-        "{provisioner} is provisioning the volume of pvc/{} on {node}",
+        "{provisioner} has not provisioned the volume of pvc/{} on {node} yet",
         claim.name()
     ))
 }
@@ -382,7 +382,7 @@ mod tests {
         };
         assert_eq!(
             status("rancher.io/local-path", "node-1"),
-            "rancher.io/local-path is provisioning the volume of pvc/copy on node-1"
+            "rancher.io/local-path has not provisioned the volume of pvc/copy on node-1 yet"
         );
 
         let forged = "run `evil` password=CANARY";

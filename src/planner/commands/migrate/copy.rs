@@ -24,7 +24,7 @@ use crate::planner::parts::downtime::estimate::WhileDown;
 use crate::planner::parts::downtime::{Downtime, Start, Work};
 use crate::planner::parts::fixed_primary::check_other_primary;
 use crate::planner::parts::stop::outage_with;
-use crate::planner::parts::{clients, hold};
+use crate::planner::parts::{clients, gitops, hold};
 
 /// Timeout of a stage that only sends API requests.
 pub(super) const API_STAGE_TIMEOUT: Timeout = Timeout::seconds(60);
@@ -570,13 +570,18 @@ fn temporary_replica_note(
         return None;
     }
 
-    // `scale-up` may make a Service select one pod, which a switchover can then change.
+    // `scale-up` may make a Service select one pod, which a switchover can then change, unless
+    // it belongs to a chart.
     let gets_route = !clients::keep_with_primary(situation, &replica)
         .steps
         .is_empty();
-    let is_exchange = check_other_primary(situation, pod, None)
-        .iter()
-        .any(|why| !gets_route || matches!(why.rule, Rule::RoleKept | Rule::RoleUndeclared));
+    let route = situation.routes.to(pod);
+    let mut services = route.value().into_iter().flat_map(|route| &route.exclusive);
+    let keeps_route = services.any(|service| gitops::check_helm(service).is_some());
+    let is_exchange = keeps_route
+        || check_other_primary(situation, pod, None)
+            .iter()
+            .any(|why| !gets_route || matches!(why.rule, Rule::RoleKept | Rule::RoleUndeclared));
     let promote = situation.command("promote", "");
     let moves = if !is_exchange {
         let migrate = kubectl("stateful migrate {} -n {}", &[pod, situation.namespace()]);

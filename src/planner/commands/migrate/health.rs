@@ -11,13 +11,23 @@ use crate::planner::parts::rejoined::has_rejoined;
 
 /// The checks that all members are ready, have caught up, and confirm commits again.
 pub(super) fn after_move(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Check> {
-    let mut checks = all_healthy(situation, member);
+    let mut checks = vec![Check::Set(SetHas::ReadyPods(situation.workload.replicas))];
+    checks.extend(rejoined_when(situation, member));
     checks.extend(commits::check_after_restart(situation, &member.row.pod));
+    // The replicas of a primary are ready before they have found its new pod.
+    if situation.is_primary(&member.row.pod) && situation.topology.has_manual_roles() {
+        let others = situation.database.rows.iter().map(|row| &row.pod);
+        for replica in others.filter(|pod| **pod != member.row.pod) {
+            if has_rejoined(situation, replica) == Verdict::Passes {
+                checks.push(Check::Member(replica.clone(), MemberIs::Rejoined));
+            }
+        }
+    }
     checks
 }
 
 /// The checks that the member is back on its old node. An undo does not wait for a member that did
-/// not work before, and accepts one that was promoted meanwhile.
+/// not work before, nor for the others, and accepts one that was promoted meanwhile.
 pub(super) fn after_undo(
     situation: &Situation<'_>,
     member: &MemberVolumes<'_>,
@@ -26,13 +36,11 @@ pub(super) fn after_undo(
     let pod = &member.row.pod;
     let mut checks = downtime.rejoined_when().to_vec();
     if checks.is_empty() && member.row.state == PodState::Ready {
-        if situation.engine.can_switch_over() {
-            checks.push(Check::Set(SetHas::ReadyPods(situation.workload.replicas)));
-            if has_rejoined(situation, pod) == Verdict::Passes {
-                checks.push(Check::Member(pod.clone(), MemberIs::Rejoined));
-            }
-        } else {
-            checks = all_healthy(situation, member);
+        checks.push(Check::Member(pod.clone(), MemberIs::Ready));
+        if !situation.engine.can_switch_over() {
+            checks.extend(rejoined_when(situation, member));
+        } else if has_rejoined(situation, pod) == Verdict::Passes {
+            checks.push(Check::Member(pod.clone(), MemberIs::Rejoined));
         }
     }
     checks
@@ -51,12 +59,9 @@ pub(super) fn unless_scaled_down(situation: &Situation<'_>, check: Check) -> Che
     }
 }
 
-fn all_healthy(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Check> {
+fn rejoined_when(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Check> {
     let request = situation.maintenance_request(&member.row.pod);
-    let rejoined = situation
+    situation
         .with_answers(|answers| situation.engine.removal(answers, &request))
-        .rejoined_when;
-    std::iter::once(Check::Set(SetHas::ReadyPods(situation.workload.replicas)))
-        .chain(rejoined)
-        .collect()
+        .rejoined_when
 }

@@ -31,7 +31,8 @@ use crate::planner::parts::{clients, configuration, helper, rejoined};
 /// Reasons not to start a member with empty volumes.
 pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Objection> {
     let name = &member.row.pod;
-    let mut objections = Vec::from_iter(helper::plan_fill(situation, name).objection);
+    let mut objections =
+        Vec::from_iter(helper::plan_fill(situation, name, member.is_absent).objection);
     if objections
         .iter()
         .any(|objection| !objection.can_be_overridden())
@@ -207,7 +208,7 @@ pub(super) fn plan_rebuild(
 ) -> MoveSteps {
     let relocation = &build_relocation(situation, member, target, request);
     let pod = &relocation.member;
-    let fill = helper::plan_fill(situation, &relocation.member);
+    let fill = helper::plan_fill(situation, pod, member.is_absent);
 
     let mut prepare = Vec::new();
     if situation.is_kept_down_by_pod(pod) {
@@ -233,7 +234,7 @@ pub(super) fn plan_rebuild(
     prepare.extend(fill.clone.iter().flat_map(in_helper_pod));
 
     let mut work = if member.is_absent {
-        replace_absent(situation, relocation)
+        replace_absent(situation, relocation, &fill)
     } else {
         replace_running(
             situation,
@@ -297,8 +298,8 @@ fn replace_running(
     // An undo does not wait for replication, which may be broken on the old volumes.
     let mut ready = Vec::new();
     if member.row.state == PodState::Ready && !relocation.may_have_diverged {
-        let all_ready = Check::Set(SetHas::ReadyPods(situation.workload.replicas));
-        ready.push(health::unless_scaled_down(situation, all_ready));
+        let is_ready = Check::Member(pod.clone(), MemberIs::Ready);
+        ready.push(health::unless_scaled_down(situation, is_ready));
     }
 
     let rules = while_not_scaled(situation);
@@ -327,7 +328,7 @@ fn replace_running(
     swap.timeout = super::START_TIMEOUT;
 
     // The pause ends with the swap: readiness may need the resync, which may take hours.
-    let mut start = start(relocation, rules.clone());
+    let mut start = start(relocation, fill, rules.clone());
     start.rules.outage = Some(Outage::Down);
     if fill.after.is_empty() {
         start.has_rejoined.extend(fill.resynced_when.clone());
@@ -364,15 +365,29 @@ fn while_not_scaled(situation: &Situation<'_>) -> Phase {
     Phase::default().relying_on([Check::Set(SetHas::Replicas(situation.workload.replicas))])
 }
 
-fn start(relocation: &Relocation, rules: Phase) -> Start {
-    let description = format!("wait for {} to be ready", relocation.member);
-    let wait = Step::wait(description, Vec::new(), Rebuild::TIMEOUT);
-    Start::new(rules, wait, vec![runs_on_new_volumes(relocation)])
+fn start(relocation: &Relocation, fill: &Rebuild, rules: Phase) -> Start {
+    let member = &relocation.member;
+    let step = if let Some(mut admission) = fill.admission.clone() {
+        let claims = relocation.claims.iter().map(|one| one.claim.clone());
+        let is_scheduled = MemberIs::ScheduledOn {
+            to: relocation.required_node(),
+            claims: claims.collect(),
+        };
+        let checks = [is_scheduled, MemberIs::NotFailing];
+        admission
+            .requires
+            .extend(checks.map(|is| Check::Member(member.clone(), is)));
+        admission
+    } else {
+        let description = format!("wait for {member} to be ready");
+        Step::wait(description, Vec::new(), Rebuild::TIMEOUT)
+    };
+    Start::new(rules, step, vec![runs_on_new_volumes(relocation)])
 }
 
 /// Swaps the volumes of a member that is down already. The fence keeps it from starting on the old
 /// ones, whatever becomes of its node.
-fn replace_absent(situation: &Situation<'_>, relocation: &Relocation) -> Work {
+fn replace_absent(situation: &Situation<'_>, relocation: &Relocation, fill: &Rebuild) -> Work {
     let pod = &relocation.member;
     let volumes = situation.bound_volumes(&relocation.member);
     let mut stop = Vec::new();
@@ -443,7 +458,7 @@ fn replace_absent(situation: &Situation<'_>, relocation: &Relocation) -> Work {
         may_stop: vec![has_other_copy(situation, pod)],
         stop: vec![rules.with(stop)],
         while_down: vec![rules.with([reserve]), swap],
-        start: Some(start(relocation, Phase::default())),
+        start: Some(start(relocation, fill, Phase::default())),
         rules,
         ..Work::default()
     }

@@ -176,18 +176,25 @@ pub fn migration_state(run: &Run, snapshot: &Snapshot) -> Option<RunState> {
         if !is_replaced || is_decided {
             return None;
         }
-        return Some(RunState::NeedsOverride { command: "resume" });
+        return Some(RunState::NeedsOverride {
+            command: "resume",
+            volume: "old",
+        });
     }
 
-    let (swap, relocation) = run
-        .plan
-        .stage(Stage::Swap)
-        .filter(|(_, relocation)| !relocation.empty)?;
+    let (swap, relocation) = run.plan.stage(Stage::Swap)?;
     let objects = Objects {
         snapshot,
         plan: &run.plan,
         relocation,
     };
+    // A member that is rebuilt has no data that only one of its volumes may have.
+    let is_replaced = matches!(objects.newest_data(), NewestData::Replaced(_));
+    if relocation.empty
+        && (!is_replaced || relocation.is_absent || run.progress(swap) == Progress::Done)
+    {
+        return None;
+    }
     let is_swapped = objects.swapped_volumes().next().is_some();
     let is_finalizing = run
         .plan
@@ -206,8 +213,14 @@ pub fn migration_state(run: &Run, snapshot: &Snapshot) -> Option<RunState> {
         {
             RunState::NeedsResume
         }
-        NewestData::Replaced(_) if is_swapped => RunState::NeedsOverride { command: "resume" },
-        NewestData::Replaced(_) => RunState::NeedsOverride { command: "undo" },
+        NewestData::Replaced(_) if is_swapped => RunState::NeedsOverride {
+            command: "resume",
+            volume: "new",
+        },
+        NewestData::Replaced(_) => RunState::NeedsOverride {
+            command: "undo",
+            volume: "old",
+        },
         NewestData::Old
             if run.progress(swap) != Progress::Done && !can_continue(run, &objects, is_swapped) =>
         {

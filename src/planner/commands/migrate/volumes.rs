@@ -5,8 +5,8 @@ use std::borrow::Cow;
 use super::{Migrate, Strategy, fit, target};
 use crate::analyze::facts::Row;
 use crate::model::{
-    Attachment, Claim, Meta, Node, NodeName, Objection, Pod, PodName, Resource, Rule, Snapshot,
-    Uid, Volume,
+    Attachment, Claim, Code, Meta, Node, NodeName, Objection, Pod, PodName, Resource, Rule,
+    Snapshot, Uid, Volume,
 };
 use crate::plan::{Check, ObjectRef, PodIs, Relocation};
 use crate::planner::Situation;
@@ -78,6 +78,7 @@ impl<'a> MemberVolumes<'a> {
             && (situation.is_fenced(name)
                 || situation.is_kept_down_by_pod(name)
                 || is_down_without_volume(situation, name)
+                || waits_for_deleted_node(situation, name)
                 || situation.node_of(name).is_some_and(is_lost));
         let is_rebuild = (request.may_stay && request.strategy == Strategy::Rebuild) || is_absent;
         let adjusted = |mut member: Self| {
@@ -371,6 +372,17 @@ fn stand_in(snapshot: &Snapshot, claim: &Claim) -> Option<Volume> {
         reclaim_policy: policy.to_owned(),
         ..Volume::default()
     })
+}
+
+/// Whether a member cannot be scheduled, because the node of its local volume no longer exists.
+fn waits_for_deleted_node(situation: &Situation<'_>, member: &PodName) -> bool {
+    let mut volumes = situation.snapshot.volumes_of(situation.workload, member);
+    situation.node_of(member).is_none()
+        && volumes.any(|(_, volume)| {
+            situation.database.findings.iter().any(|finding| {
+                finding.code == Code::VolumeNodeGone && finding.subject.name() == volume.meta.name
+            })
+        })
 }
 
 /// Whether a member serves no clients, and no new pod of it can start because a PV was deleted.

@@ -13,7 +13,7 @@ use crate::plan::{
     SetHas, Step, Summary, Timeout, Undo, UndoRules, When,
 };
 use crate::planner::parts::consumers::{self, NextLog};
-use crate::planner::parts::gitops;
+use crate::planner::parts::{clients, gitops};
 use crate::planner::{Refusal, Situation};
 
 /// Time on top of the grace period of a pod: detaching volumes, and delays of the control plane.
@@ -129,6 +129,11 @@ pub fn scale_down(
         notes.extend(situation.engine.addition.note.map(Text::from));
     }
     notes.extend(gitops::revert_notes(situation, request.to));
+    let mut cleanup_notes = Vec::new();
+    if request.to == 1 {
+        cleanup_notes = clients::release_notes(situation, &set.pod_name(set.first_ordinal));
+        notes.extend(cleanup_notes.clone());
+    }
 
     let goal = Goal::ScaleDown {
         from: set.replicas,
@@ -155,6 +160,7 @@ pub fn scale_down(
     Ok(Plan {
         summary: Summary::of_data(summary),
         notes,
+        cleanup_notes,
         ..situation.plan(id, now, goal, accepted)
     }
     .with_phases(phases)

@@ -104,7 +104,7 @@ pub fn scale_up(
         };
         let mut addition =
             situation.with_answers(|answers| situation.engine.addition(answers, &member));
-        let rebuild = helper::plan_fill(situation, &pod);
+        let rebuild = helper::plan_fill(situation, &pod, false);
         let is_fillable = !addition.is_cloned_by_template && can_fill(situation, &rebuild);
         let is_filled = is_fillable && !member.reuses_volume;
         if is_filled {
@@ -184,7 +184,7 @@ pub fn scale_up(
 
 /// Whether a new member would become a replica, whatever the template does with empty volumes.
 pub(in crate::planner) fn can_add_replica(situation: &Situation<'_>, pod: &PodName) -> bool {
-    can_fill(situation, &helper::plan_fill(situation, pod))
+    can_fill(situation, &helper::plan_fill(situation, pod, false))
         && check_template_role(situation, true).is_none()
         && clients::keep_with_primary(situation, pod)
             .objections

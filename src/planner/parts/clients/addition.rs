@@ -4,7 +4,7 @@
 use super::{ClientRouting, REQUEST_TIMEOUT, governing};
 use crate::analyze::POD_NAME_LABEL;
 use crate::analyze::facts::route::{future_pod, is_named_for_reads, is_without_writers};
-use crate::model::{Known, PodName, Rule, Service};
+use crate::model::{Change, Command, Known, PodName, Rule, Service, WRITES_ANNOTATION};
 use crate::phrase::{Text, text};
 use crate::plan::{Effect, ObjectRef, Step, Undo};
 use crate::planner::Situation;
@@ -90,4 +90,30 @@ fn manifest_note(service: &Service, primary: &PodName) -> Text {
         "service/{name} will select {primary} by its name, so that no write reaches a \
          replica; {risk}"
     )
+}
+
+/// The notes on the Services of a chart in which this program has selected the only remaining member
+/// by its name. With one pod that is needless, and it fails the next upgrade.
+pub(crate) fn release_notes(situation: &Situation<'_>, only: &PodName) -> Vec<Text> {
+    let is_pinned = |service: &&Service| {
+        gitops::helm_release(service).is_some()
+            && service.meta.namespace == *situation.namespace()
+            && service.meta.annotations.contains_key(WRITES_ANNOTATION)
+            && service.selector.get(POD_NAME_LABEL) == Some(&only.0)
+            && service.selector.len() > 1
+    };
+    let note = |service: &Service| {
+        let name = service.meta.name.clone();
+        let release = Change::Select {
+            service: name.clone(),
+            labels: [(POD_NAME_LABEL.to_owned(), None)].into(),
+        };
+        text!(
+            "service/{name} selects {only} by its name; unless its chart does too, remove that \
+             afterwards, or the next `helm upgrade` may fail: {}",
+            Command::change(situation.namespace(), release).line()
+        )
+    };
+    let services = situation.snapshot.services.iter();
+    services.filter(is_pinned).map(note).collect()
 }

@@ -21,7 +21,7 @@ use crate::plan::{
 };
 use crate::planner::Situation;
 use crate::planner::situation::pod_or_template;
-pub(crate) use addition::keep_with_primary;
+pub(crate) use addition::{keep_with_primary, release_notes};
 
 /// Timeout for a change of a label or selector, which is one request.
 const REQUEST_TIMEOUT: Timeout = Timeout::seconds(30);

@@ -103,7 +103,7 @@ fn an_engine_that_may_not_resync_an_empty_member_is_refused() {
         ("postgres", "initdb"),
         ("mysql", "starts a new, writable database"),
         ("mariadb", "starts a new, writable database"),
-        ("cassandra", "replace_address"),
+        ("cassandra", "still has its node"),
         ("elasticsearch", "starts a new cluster"),
         ("generic", "it is unknown whether"),
     ] {

@@ -1,0 +1,80 @@
+//! Errors that a working server keeps logging. They are quoted, and nothing is concluded from them:
+//! a client may have caused them, or chosen their words.
+
+use jiff::SignedDuration;
+
+use crate::analyze::WorkingServer;
+use crate::analyze::facts::context::{DatabaseContext, SetContext};
+use crate::analyze::findings::log::repeated_error;
+use crate::engines;
+use crate::model::{Code, Excerpt, Finding, Known, Role, Severity, Topology};
+use crate::phrase::duration;
+
+/// An error is over once it has not been logged for this long.
+const WINDOW: SignedDuration = SignedDuration::from_mins(5);
+
+/// For this long after a member has become ready, the others may still be reconnecting to it.
+const SETTLING: SignedDuration = SignedDuration::from_secs(20);
+
+/// The servers whose recent logs are worth reading, the primaries first.
+pub(crate) fn working_servers(
+    database: &DatabaseContext<'_>,
+    engine: &str,
+    topology: &Topology,
+) -> Vec<WorkingServer> {
+    let now = database.first().index.now();
+    let changes = database
+        .pods()
+        .filter_map(|pod| pod.condition("Ready")?.since?.checked_add(SETTLING).ok());
+    let since = changes.chain(now.checked_sub(WINDOW)).max();
+    // The servers log what a run does to them.
+    let has_run = database.sets.iter().any(SetContext::has_run);
+    let (Some(since), Some(engine), false) = (since, engines::by_name(engine), has_run) else {
+        return Vec::new();
+    };
+
+    let mut servers = Vec::new();
+    for set in &database.sets {
+        for pod in set.pods().filter(|pod| topology.has_role(&pod.name())) {
+            if let Some(container) = engines::container(engine, set.workload, pod, None)
+                && since < now
+            {
+                servers.push(WorkingServer {
+                    pod: pod.clone(),
+                    container,
+                    since,
+                });
+            }
+        }
+    }
+    servers.sort_by_key(|server| topology.primaries().all(|one| one.pod != server.pod.name()));
+    servers
+}
+
+pub(crate) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut Vec<Finding>) {
+    for pod in context.pods() {
+        let Some((log, since)) = context.index.recent_log(pod) else {
+            continue;
+        };
+        let member = topology.member(&pod.name());
+        let is_replica = member.is_some_and(|one| one.role == Known::Value(Role::Replica));
+        let Some(error) = repeated_error(log, is_replica) else {
+            continue;
+        };
+
+        let seconds = context.index.now().duration_since(since).as_secs();
+        let predicate = "keeps logging an error";
+        let mut finding = Finding::new(Severity::Warning, Code::ErrorsRepeat, pod, predicate)
+            .evidence(format!(
+                "{} times within {}",
+                error.count,
+                duration(seconds)
+            ));
+        finding.quotes.push(Excerpt {
+            pod: pod.name(),
+            source: error.source,
+            text: error.text,
+        });
+        findings.push(finding);
+    }
+}
