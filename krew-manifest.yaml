@@ -7,7 +7,7 @@ metadata:
 spec:
   version: "v{{version}}"
   homepage: https://github.com/kubectl-stateful/kubectl-stateful
-  shortDescription: Run databases on StatefulSets without data loss
+  shortDescription: Operate databases on plain StatefulSets
   description: |
     Shows each pod of a StatefulSet with its PVC, node, database role, replication
     lag and sessions, and whether it is safe to stop now. Findings name the problem
@@ -18,10 +18,11 @@ spec:
     their volumes. Every change is a plan that you confirm, and can be resumed.
 
     Supports PostgreSQL, Patroni, MySQL, MariaDB, Redis, Cassandra, Elasticsearch,
-    Kafka, MongoDB and others. Installs nothing in the cluster.
+    Kafka, MongoDB and others. Needs no operator: a change runs helper pods for its
+    duration, and keeps its journal in a ConfigMap.
   caveats: |
-    Shell completion requires kubectl_complete-stateful on your PATH. krew does not
-    install it there:
+    On Linux and macOS, shell completion requires kubectl_complete-stateful on your
+    PATH. krew does not install it there:
 
       kubectl stateful completion kubectl > "${KREW_ROOT:-$HOME/.krew}/bin/kubectl_complete-stateful"
       chmod +x "${KREW_ROOT:-$HOME/.krew}/bin/kubectl_complete-stateful"

@@ -150,6 +150,17 @@ impl From<ClusterError> for Failure {
     fn from(error: ClusterError) -> Self {
         let message = error.message();
         match error {
+            // rustls is stricter than Go: it rejects certificates of version 1, and a certificate
+            // authority as the certificate of a server.
+            ClusterError::Config(why) | ClusterError::Unreachable { why, .. }
+                if why.contains("invalid peer certificate") =>
+            {
+                Self::new(FailureKind::Unreachable, message).hint(text!(
+                    "if kubectl accepts this certificate, keep {} running, and pass --server \
+                     http://127.0.0.1:8001",
+                    kubectl("proxy --reject-paths '^$'", &[])
+                ))
+            }
             ClusterError::Config(_) | ClusterError::NotFound(_) => {
                 Self::new(FailureKind::Usage, message)
             }

@@ -58,7 +58,7 @@ jobs:
       - name: Check that the version and the changelog match the tag
         run: |
           grep -qxF "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
-          grep -m 1 '^## ' CHANGELOG.md | grep -qF "## ${GITHUB_REF_NAME#v} "
+          grep -m 1 '^## ' CHANGELOG.md | grep -qE "^## ${GITHUB_REF_NAME#v} - [0-9]{4}-[0-9]{2}-[0-9]{2}$"
       - run: sudo apt-get update && sudo apt-get install -y musl-tools
       - run: rustup target add ${{ matrix.target }}
       - run: PROFILE=dist scripts/dist mover ${{ matrix.arch }}
@@ -74,7 +74,7 @@ jobs:
         include:
           - {runner: ubuntu-24.04, target: x86_64-unknown-linux-musl}
           - {runner: ubuntu-24.04-arm, target: aarch64-unknown-linux-musl}
-          - {runner: macos-15, target: x86_64-apple-darwin}
+          - {runner: macos-15-intel, target: x86_64-apple-darwin}
           - {runner: macos-15, target: aarch64-apple-darwin}
           - {runner: windows-2025, target: x86_64-pc-windows-msvc}
           - {runner: windows-11-arm, target: aarch64-pc-windows-msvc}
@@ -92,13 +92,30 @@ jobs:
         run: sudo apt-get update && sudo apt-get install -y musl-tools
       - run: rustup target add ${{ matrix.target }}
       - run: PROFILE=dist scripts/dist archive ${{ matrix.target }}
+      - run: scripts/dist start ${{ matrix.target }}
       - uses: actions/upload-artifact@v4
         with:
           name: archive-${{ matrix.target }}
           path: dist/*.tar.gz
 
+  # The only test with the official images, and a cluster that the tests have not built.
+  demo:
+    needs: archive
+    runs-on: ubuntu-24.04
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/download-artifact@v5
+        with:
+          name: archive-x86_64-unknown-linux-musl
+          path: dist
+      - run: mkdir plugin && tar -xzf dist/*.tar.gz -C plugin
+      - run: kind create cluster --name release --wait 5m
+      - run: PLUGIN_DIRECTORY=$PWD/plugin make demo CONTEXT=kind-release
+
   publish:
-    needs: [archive, sbom, test]
+    needs: [archive, demo, sbom, test]
     runs-on: ubuntu-24.04
     permissions:
       contents: write # creates the release

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 #[derive(Debug, thiserror::Error)]
 pub enum NoMover {
     /// The file does not exist.
-    #[error("{} not found: release archives contain it, `scripts/mover` builds it", .0.display())]
+    #[error("{} not found: `make install` builds it, or prints what it needs", .0.display())]
     Missing(PathBuf),
     /// The file cannot be read.
     #[error("cannot read {}: {error}", .path.display())]
@@ -21,7 +21,7 @@ pub enum NoMover {
     },
     /// The file is not a static program for this architecture.
     #[error(
-        "{} is not a static Linux program for {architecture}: `scripts/mover` builds one",
+        "{} is not a static Linux program for {architecture}: `make install` builds one",
         .path.display()
     )]
     Unfit {

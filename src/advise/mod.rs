@@ -259,15 +259,15 @@ impl Checker<'_> {
                 .iter()
                 .filter(|finding| finding.severity != Severity::Note)
         };
-        let loses_data = |finding: &&MergedFinding| {
+        let loses_data = |finding: &MergedFinding| {
             LOST_WITH_POD.contains(&finding.code) && replaces_pods(call)
                 || finding.code == Code::PersistenceFails && stops_server(call)
                 || HARMFUL_START.contains(&finding.code) && starts_member(call)
                 || finding.code == Code::PrimaryRestartsEmpty
                     && matches!(call, Call::Plugin(_, Request::Undo(_)))
         };
-        if let Some(risk) = problems().find(loses_data) {
-            return Some(format!("not before the data is safe: {}", risk.code));
+        if problems().any(loses_data) {
+            return Some("not yet: it could lose data".to_owned());
         }
         let change = match call {
             Call::Read(..)

@@ -267,6 +267,21 @@ impl Proposals<'_> {
                     Err(refusal) => Some(refusal.objections),
                 }
             }
+            Request::Rejoin(pod) => {
+                let request = Promote {
+                    last_promoted,
+                    rejoining: Some(pod.clone()),
+                    ..Promote::default()
+                };
+                let situation = promoted(&request)?;
+                match planner::choose_method(&situation, None, &request) {
+                    Ok(Choice::Method(repair)) => {
+                        Some(objections_to(repair.plan(&situation, &request, id, now)))
+                    }
+                    Ok(_) => None,
+                    Err(refusal) => Some(refusal.objections),
+                }
+            }
             Request::Rollout { set, revision } => {
                 let revert = revision.as_ref().map(|word| self.revert(set, word));
                 let rolling = planner::select_pods(&situation, RestartKind::Rollout, None, revert);

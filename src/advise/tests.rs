@@ -71,7 +71,7 @@ fn a_command_is_withheld_only_where_it_would_cause_trouble() {
             Change::DeletePod("db-1".into()),
             "delete pod db-1 -n shop",
             |cluster| cluster.claim(1).meta.deleting = ago(5),
-            "not before the data is safe: pvc-terminating",
+            "not yet: it could lose data",
         ),
         (
             Change::Scale {
@@ -102,7 +102,7 @@ fn a_command_is_withheld_only_where_it_would_cause_trouble() {
             Change::MarkOutOfService("node-4".into()),
             "taint nodes node-4 node.kubernetes.io/out-of-service=nodeshutdown:NoExecute",
             |cluster| cluster.claim(0).meta.deleting = ago(5),
-            "not before the data is safe: pvc-terminating",
+            "not yet: it could lose data",
         ),
         (
             Change::Select {

@@ -294,6 +294,13 @@ fn config(
         .ok_or_else(|| {
             ClusterError::Config(format!("`{server}` is not the address of an API server"))
         })?;
+    // Like kubectl. A certificate that rustls cannot load must not stand in the way of a proxy.
+    if url.scheme_str() == Some("http") {
+        user.client_certificate = None;
+        user.client_certificate_data = None;
+        user.client_key = None;
+        user.client_key_data = None;
+    }
     // The only public way to have the client read the certificates of the authority.
     let exec_cluster = ExecAuthCluster::try_from(cluster).map_err(|error| {
         ClusterError::Unreadable(format!(

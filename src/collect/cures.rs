@@ -1,5 +1,5 @@
-//! Details that make advice specific: the last change of a template, and what fills a volume. A finding is
-//! complete without them, so a failed read is no gap.
+//! Details that make advice specific: the last change of a template, and what fills a volume. A
+//! finding is complete without them, so a failed read is no gap.
 
 use std::time::Duration;
 

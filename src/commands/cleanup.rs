@@ -132,7 +132,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         }
         let other = if plan.notes.is_empty() { "" } else { "other " };
         context.nothing_to_do(&format!(
-            "{word} has no {other}old volume, no hold and no taint: nothing to do"
+            "{word} has no {other}old volume, and no run has left anything: nothing to do"
         ));
         return Ok(());
     }

@@ -288,7 +288,7 @@ pub(super) fn keep_planned_sets(snapshot: &mut Snapshot, rolling: &RollingRestar
 fn inferred_database(sets: &[&Workload], confirmation: &Command) -> Failure {
     let names: Vec<&str> = sets.iter().map(|set| set.meta.name.as_str()).collect();
     let message = format!(
-        "only their members report that StatefulSets {} are one database",
+        "StatefulSets {} replicate, but are not declared as one database",
         list(&names)
     );
     Failure::refused(message)

@@ -77,6 +77,9 @@ pub struct Args {
     /// With --yes, the abandoned run of another machine from which a repair may take steps
     #[arg(long, value_name = "ID", hide_short_help = true)]
     run: Option<String>,
+    /// See [`rejoin`].
+    #[arg(skip)]
+    rejoining: Option<PodName>,
     #[command(flatten)]
     pub(super) plan: PlanArgs,
 }
@@ -190,6 +193,35 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     }
 }
 
+/// Lets a fenced member of a database return as a replica: a repair that keeps the primary.
+///
+/// # Errors
+/// If that is refused, stops or fails.
+pub(super) async fn rejoin(
+    database: &WorkloadName,
+    member: PodName,
+    allow: super::AllowArgs,
+    plan: PlanArgs,
+    context: &Context,
+) -> Result<(), Failure> {
+    let args = Args {
+        names: vec![format!("statefulset/{database}")],
+        to: None,
+        expected_primary: None,
+        failover: false,
+        accept_loss: None,
+        wait_for_restart: None,
+        verify_write: false,
+        allow,
+        max_lag: None,
+        step_timeout: None,
+        run: None,
+        rejoining: Some(member),
+        plan,
+    };
+    Box::pin(run(args, context)).await
+}
+
 impl Args {
     /// Finds the database, and all words that name the member to promote: in `promote db-2`, in
     /// `promote db db-2`, and after `--to`.
@@ -217,6 +249,7 @@ impl Args {
         let is_unattended = self.plan.change.skips_confirmation();
         Promote {
             expected: None,
+            rejoining: self.rejoining.clone(),
             last_promoted: None,
             last_fencing: BTreeMap::new(),
             fenced_for_reading: BTreeSet::new(),

@@ -17,8 +17,8 @@ use crate::planner::{Migrate, Strategy};
   # Do that on another node
   kubectl stateful rebuild db-1 --to node-3
 
-  # Show the plan only
-  kubectl stateful rebuild db-1 --dry-run")]
+  # After a failover, bring the old primary back on its own volume
+  kubectl stateful rebuild db-0 --in-place")]
 pub struct Args {
     /// Member to rebuild: name of its pod, or NAME/ORDINAL
     #[arg(value_name = "POD|NAME/ORDINAL")]
@@ -26,6 +26,9 @@ pub struct Args {
     /// Node for the new volumes [default: the node of the member, unless it is down or cordoned]
     #[arg(long, value_name = "NODE")]
     to: Option<String>,
+    /// Rewind a fenced member on its own volumes; its unreplicated data is lost
+    #[arg(long, conflicts_with = "to")]
+    in_place: bool,
     #[command(flatten)]
     allow: super::AllowArgs,
     #[command(flatten)]
@@ -40,6 +43,11 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     let (name, ordinal) = parse_member(&args.member)?;
     let cluster = &Cluster::connect(&context.connect).await?;
     let workload = find_workload(&name, context, cluster).await?;
+    if args.in_place {
+        let pod = workload.pod_name(ordinal);
+        return super::promote::rejoin(&name, pod, args.allow, args.plan, context).await;
+    }
+
     let member = Member {
         change: &args.plan.change(context, cluster),
         input: &PlanInput {

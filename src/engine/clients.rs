@@ -12,6 +12,8 @@
 //! collation DATABASE RECORDED ACTUAL
 //! locks WAITING SECONDS [holder|suspect ID idle|active SECONDS USER]
 //! errors COUNTER NUMBER
+//! missing-database DATABASE OWNER
+//! protected-mode REFUSALS
 //! unreachable-worker DATABASE NODE GROUP HOST PORT
 //! ```
 
@@ -99,6 +101,11 @@ pub enum Trouble<'a> {
     },
     /// Shards have replicas, and there is no other node for them.
     NoPlaceForReplicas,
+    MissingDatabase {
+        name: &'a str,
+        owner: &'a str,
+    },
+    ProtectedMode,
 }
 
 /// A command for `exec`.
@@ -151,6 +158,13 @@ pub(crate) enum Observation<'a> {
         number: u64,
     },
     UnreachableWorker(Worker<'a>),
+    /// The container names a database that does not exist, and no client is connected.
+    MissingDatabase {
+        name: &'a str,
+        owner: &'a str,
+    },
+    /// Redis turns all other pods away, and has done that to so many connections.
+    ProtectedMode(u64),
 }
 
 /// The session that the longest wait for a lock is for.
@@ -243,6 +257,8 @@ impl<'a> Observation<'a> {
                 counter,
                 number: number.parse().ok()?,
             },
+            ["missing-database", name, owner] => Self::MissingDatabase { name, owner },
+            ["protected-mode", refusals] => Self::ProtectedMode(refusals.parse().ok()?),
             ["unreachable-worker", database, node, group, host, port] => {
                 Self::UnreachableWorker(Worker {
                     database,

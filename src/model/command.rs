@@ -95,6 +95,8 @@ pub enum Request {
     },
     Migrate(PodName),
     Rebuild(PodName),
+    /// Lets a fenced member return as a replica on its own volumes.
+    Rejoin(PodName),
     /// Deletes the old volumes of a StatefulSet, and removes its holds and taints.
     Cleanup(WorkloadName),
     ScaleDown {
@@ -358,6 +360,7 @@ impl Request {
             Self::Adopt { .. } => "adopt",
             Self::Migrate(_) => "migrate",
             Self::Rebuild(_) => "rebuild",
+            Self::Rejoin(_) => "rebuild --in-place",
             Self::Cleanup(_) => "cleanup",
             Self::ScaleDown { .. } => "scale-down",
             Self::ScaleUp { .. } => "scale-up",
@@ -395,6 +398,7 @@ impl Request {
             }
             Self::Migrate(pod) => command("migrate {}", &[pod]),
             Self::Rebuild(pod) => command("rebuild {}", &[pod]),
+            Self::Rejoin(pod) => command("rebuild {} --in-place", &[pod]),
             Self::Cleanup(set) => command("cleanup {}", &[set]),
             Self::ScaleDown { set, replicas } => {
                 command("scale-down {} --replicas {}", &[set, replicas])
@@ -473,6 +477,7 @@ impl Request {
             Self::Adopt { pod, from, .. } => format!("start {pod} with the data on {from}"),
             Self::Migrate(pod) => format!("move {pod} to another node"),
             Self::Rebuild(pod) => format!("re-clone {pod}"),
+            Self::Rejoin(pod) => format!("let {pod} rejoin"),
             Self::Cleanup(set) => format!("clean up after earlier runs of {set}"),
             Self::ScaleDown { set, replicas } => format!("scale {set} down to {replicas}"),
             Self::ScaleUp { set, replicas } => format!("scale {set} up to {replicas}"),

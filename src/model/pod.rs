@@ -297,7 +297,8 @@ pub struct ContainerLog {
     pub container: ContainerName,
     /// The lines.
     pub text: Quote,
-    /// Set if the log has no line before this time. That is how it is read from a server that works.
+    /// Set if the log has no line before this time. That is how it is read from a server that
+    /// works.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<Timestamp>,
 }

@@ -187,8 +187,29 @@ impl Plan {
             }
         } else if let Goal::ScaleDown { .. } = self.goal {
             summary.clients = "lose their connections to each removed member".into();
+        } else if self.spares_members() {
+            if summary.promise.is_empty() && summary.data.is_empty() {
+                summary.promise = "of the running members is not changed".into();
+            }
+            if summary.clients.is_empty() {
+                summary.clients = "keep their connections".into();
+            }
         }
         summary.consequences(&self.accepted, &self.caveats)
+    }
+
+    /// Whether its goal is one that stops no member, and gives none another role.
+    fn spares_members(&self) -> bool {
+        matches!(
+            self.goal,
+            Goal::ScaleUp { .. }
+                | Goal::Cleanup
+                | Goal::Inspect { .. }
+                | Goal::Cordon { .. }
+                | Goal::Rollout { .. }
+                | Goal::Resize(_)
+                | Goal::Snapshot
+        ) && self.stopped.is_none()
     }
 }
 

@@ -264,11 +264,6 @@ impl<'a> Situation<'a> {
         )
     }
 
-    /// The note of every plan that restarts a member.
-    pub fn restart_note(&self) -> Option<Text> {
-        self.engine.restart.note.map(Text::from)
-    }
-
     /// The engine's notes on stopping this member in its present role.
     pub fn stop_notes(&self, member: &PodName) -> Vec<Text> {
         self.with_answers(|answers| (self.engine.restart.member_notes)(answers, member))

@@ -148,6 +148,7 @@ impl Ui {
             colour: self.colour,
             unicode: self.unicode,
             flags: self.flags.clone(),
+            elided: None,
         }
     }
 
@@ -165,6 +166,7 @@ impl Ui {
             colour: true,
             unicode: self.unicode,
             flags: self.flags.clone(),
+            elided: None,
         }
     }
 

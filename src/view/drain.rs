@@ -178,10 +178,7 @@ fn notes(outline: &Outline, flags: &Flags) -> Vec<String> {
         .any(|switchover| switchover.is_exchange);
     let ways = [
         exchanges.then(|| {
-            format!(
-                "In an exchange, the primary restarts on the volumes of that replica, which gets \
-                 those on {node}."
-            )
+            format!("A replica that gives its volumes to the primary gets those on {node}.")
         }),
         has(Way::Stop).then(|| {
             format!(
@@ -248,14 +245,18 @@ fn write_table(out: &mut String, outline: &Outline, screen: &Screen) {
         column("ROLE", 1, &|_, member| {
             member.role.as_ref().map_or_else(Cell::unknown, Cell::new)
         }),
-        column("ACTION", 0, &|_, member| action(member)),
+        column("ACTION", 0, &|_, member| action(member, screen)),
         column("CLIENTS", 0, &|_, member| clients(member)),
     ];
+    if let Some(width) = screen.width {
+        columns[0].abbreviate(width / 5, screen);
+        columns[1].abbreviate(width / 4, screen);
+    }
     table::fit_by_wrapping(&mut columns, "ACTION", screen.width);
     table::write(out, &columns, true, screen.width, screen);
 }
 
-fn action(departure: &Departure) -> Cell {
+fn action(departure: &Departure, screen: &Screen) -> Cell {
     let way = match departure.way {
         _ if !departure.objections.is_empty() => return Cell::styled("STAYS", WARNING),
         Way::Stopped => "none: it is down",
@@ -263,17 +264,20 @@ fn action(departure: &Departure) -> Cell {
         Way::Move => "move",
         Way::Migrate => "migrate",
     };
-    Cell::new(match &departure.switchover {
-        None => way.to_owned(),
-        Some(Switchover {
-            to,
-            is_exchange: false,
-        }) => format!("switch over to {to}, {way}"),
-        Some(Switchover {
-            to,
-            is_exchange: true,
-        }) => format!("exchange, then {way} {to}"),
-    })
+    let Some(Switchover { to, is_exchange }) = &departure.switchover else {
+        return Cell::new(way);
+    };
+    let text = if *is_exchange {
+        format!("restart on the volumes of {to}, {way} {to}")
+    } else {
+        format!("switch over to {to}, {way}")
+    };
+    if screen.width.is_none() {
+        return Cell::new(text);
+    }
+    let names = [departure.member.as_str(), to.as_str()];
+    let sets = names.map(|pod| pod.rsplit_once('-').map_or(pod, |(set, _)| set));
+    Cell::new(screen.eliding(sets).shorten(&text))
 }
 
 fn clients(departure: &Departure) -> Cell {

@@ -19,6 +19,7 @@ pub mod foreign;
 pub mod history;
 pub mod json;
 pub mod list;
+mod names;
 mod paragraph;
 mod phases;
 pub mod plan;
@@ -47,6 +48,8 @@ pub struct Screen {
     pub unicode: bool,
     /// The flags that suggested commands are shown with.
     pub flags: Flags,
+    /// The beginning of long names, which paragraphs omit outside of commands.
+    pub elided: Option<String>,
 }
 
 impl Screen {
@@ -57,7 +60,26 @@ impl Screen {
         colour: false,
         unicode: true,
         flags: Flags::NONE,
+        elided: None,
     };
+
+    /// The screen on which the names of these StatefulSets, and so those of their pods and PVCs,
+    /// keep only their last words. A headline must have them in full.
+    fn eliding<'n>(&self, names: impl IntoIterator<Item = &'n str>) -> Self {
+        Self {
+            elided: names::common_beginning(names),
+            ..self.clone()
+        }
+    }
+
+    /// A text as its paragraph shows it.
+    fn shorten(&self, text: &str) -> String {
+        let dots = if self.unicode { "…" } else { "..." };
+        match &self.elided {
+            Some(beginning) => names::replace_in_prose(text, beginning, dots),
+            None => text.to_owned(),
+        }
+    }
 }
 
 /// How much a table shows.

@@ -20,7 +20,7 @@ pub(super) struct Paragraph<'a> {
 impl Paragraph<'_> {
     /// Appends the paragraph with a line break.
     pub(super) fn write(&self, out: &mut String, screen: &Screen) {
-        let body = text::clean(self.body);
+        let body = screen.shorten(&text::clean(self.body));
         let available_width = |before: usize| {
             screen
                 .width

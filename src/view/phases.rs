@@ -228,17 +228,25 @@ pub(super) fn write_consequences(out: &mut String, plan: &Plan, screen: &Screen)
             },
         )
     });
-    lines.extend(named.find_map(|(step, number)| match &step.undo {
-        Undo::PointOfNoReturn { why, .. } => Some((
-            "no undo",
-            format!("after step {number}; {}", why.render(&screen.flags)),
+    let limit = named.find_map(|(step, number)| match &step.undo {
+        Undo::PointOfNoReturn { why, .. } => Some(format!(
+            "not after step {number}; {}",
+            why.render(&screen.flags)
         )),
-        Undo::Impossible { why } => Some((
-            "no undo",
-            format!("of step {number}: {}", why.render(&screen.flags)),
+        Undo::Impossible { why } => Some(format!(
+            "not of step {number}: {}",
+            why.render(&screen.flags)
         )),
         Undo::Reverse(_) | Undo::NotNeeded { .. } => None,
-    }));
+    });
+    let has_reversal = |step: &Step| matches!(step.undo, Undo::Reverse(_));
+    let undo = match limit {
+        Some(limit) => limit,
+        None if plan.is_undo() => String::new(),
+        None if plan.steps().any(has_reversal) => "possible after every step".to_owned(),
+        None => "not needed".to_owned(),
+    };
+    lines.push(("undo", undo));
     lines.extend(
         plan.accepted
             .iter()

@@ -6,6 +6,7 @@ use super::difference::{ChangeKind, differences};
 use super::paragraph::{Paragraph, labelled_command};
 use super::style::{BAD, DIM, GOOD, HEADLINE, PLAIN, WARNING};
 use super::{Screen, phases};
+use crate::engines;
 use crate::model::{Command, PodName, Request};
 use crate::phrase::{self, Text, ToText, text};
 use crate::plan::{DownMember, Effect, Goal, Plan, Progress, Run, RunStatus, Step, Undo, When};
@@ -31,51 +32,11 @@ pub enum Detail {
 /// Writes a plan that has not been started: on a terminal its phases, for a log or with details
 /// each step.
 pub fn plan(plan: &Plan, detail: Detail, screen: &Screen) -> String {
-    let mut out = String::new();
-    Paragraph {
-        prefix: "",
-        prefix_style: PLAIN,
-        body: &headline(plan),
-        body_style: HEADLINE,
-        indent: 2,
-    }
-    .write(&mut out, screen);
     if detail == Detail::Effect && screen.height.is_some() {
-        phases::write_phases(&mut out, plan, screen);
-        let creation = plan.pod_created_from(0).map(pod_creation).map(Text::from);
-        for note in plan
-            .notes
-            .iter()
-            .chain(&plan.interim_notes)
-            .chain(&creation)
-        {
-            Paragraph {
-                prefix: "  - ",
-                prefix_style: DIM,
-                body: &note.render(&screen.flags),
-                body_style: PLAIN,
-                indent: 4,
-            }
-            .write(&mut out, screen);
-        }
-        let mut end = String::new();
-        phases::write_consequences(&mut end, plan, screen);
-        // A name is typed on a line of its own.
-        let rows_around =
-            plan.new_primary().map_or(0, |_| CANDIDATE_ROWS) + plan.confirmations.len().min(1);
-        let screen = &Screen {
-            height: screen
-                .height
-                .map(|height| height.saturating_sub(rows_around)),
-            ..screen.clone()
-        };
-        return join_with_hint(
-            out,
-            "-o wide shows each step with its checks, timeout and undo",
-            &end,
-            screen,
-        );
+        return for_terminal(plan, screen);
     }
+    let mut out = String::new();
+    write_headline(&mut out, plan, screen);
     // A confirmation takes the place of the summary, but does not have its caveats.
     let summary = if plan.confirmations.is_empty() {
         plan.full_summary()
@@ -125,6 +86,10 @@ pub fn plan(plan: &Plan, detail: Detail, screen: &Screen) -> String {
     out += &(notes(&accepted, screen)
         + &notes(&plan.notes, screen)
         + &notes(&plan.interim_notes, screen));
+    if detail == Detail::Checks && plan.stopped.is_some() {
+        let of_engine = engines::by_name(&plan.engine).and_then(|engine| engine.restart.note);
+        out += &notes(&Vec::from_iter(of_engine.map(Text::from)), screen);
+    }
     if detail == Detail::Effect {
         let body = "-o wide shows the checks, the timeout and the undo of each step";
         Paragraph {
@@ -140,6 +105,78 @@ pub fn plan(plan: &Plan, detail: Detail, screen: &Screen) -> String {
         draw_risks(&mut out, plan, screen);
     }
     out
+}
+
+/// Writes the phases of a plan, its notes and its consequences. If that is too long for the screen,
+/// names get shorter, and then the notes that the run repeats at its end are left out.
+fn for_terminal(plan: &Plan, screen: &Screen) -> String {
+    // A name is typed on a line of its own.
+    let rows_around =
+        plan.new_primary().map_or(0, |_| CANDIDATE_ROWS) + plan.confirmations.len().min(1);
+    let whole = &Screen {
+        height: screen.height.map(|rows| rows.saturating_sub(rows_around)),
+        ..screen.clone()
+    };
+    let short = &whole.eliding(plan.statefulsets().map(|set| set.name.as_str()));
+    let draw = |lasting: &[Text], screen: &Screen| {
+        let (mut start, mut end) = (String::new(), String::new());
+        write_headline(&mut start, plan, screen);
+        phases::write_phases(&mut start, plan, screen);
+        for note in lasting.iter().chain(&plan.interim_notes) {
+            write_note(&mut start, note, screen);
+        }
+        if let Some(member) = plan.pod_created_from(0) {
+            write_note(&mut start, &pod_creation(member).into(), screen);
+        }
+        phases::write_consequences(&mut end, plan, screen);
+        (start, end)
+    };
+
+    for screen in [whole, short] {
+        let (start, end) = draw(&plan.notes, screen);
+        if fits(start.lines().count() + end.lines().count(), screen) {
+            let hint = "-o wide shows each step with its checks, timeout and undo";
+            return join_with_hint(start, hint, &end, screen);
+        }
+    }
+    let postponed = (!plan.notes.is_empty()).then(|| {
+        let notes = phrase::count(plan.notes.len(), "note");
+        text!("{notes} left out: -o wide shows everything, and so does the end of the run")
+    });
+    let (start, end) = draw(postponed.as_slice(), short);
+    start + &end
+}
+
+fn write_headline(out: &mut String, plan: &Plan, screen: &Screen) {
+    let (subject, goal) = headline_parts(plan);
+    write_title(out, &subject, &goal, screen);
+}
+
+/// Writes a headline, whose subject keeps its whole name.
+pub(super) fn write_title(out: &mut String, subject: &str, goal: &str, screen: &Screen) {
+    let whole = Screen {
+        elided: None,
+        ..screen.clone()
+    };
+    Paragraph {
+        prefix: "",
+        prefix_style: PLAIN,
+        body: &format!("{subject}: {}", screen.shorten(goal)),
+        body_style: HEADLINE,
+        indent: 2,
+    }
+    .write(out, &whole);
+}
+
+pub(super) fn write_note(out: &mut String, note: &Text, screen: &Screen) {
+    Paragraph {
+        prefix: "  - ",
+        prefix_style: DIM,
+        body: &note.render(&screen.flags),
+        body_style: PLAIN,
+        indent: 4,
+    }
+    .write(out, screen);
 }
 
 /// Puts a hint between two parts of a plan, unless it would push the headline off the screen.
@@ -218,13 +255,9 @@ pub fn ways_back(plan: &Plan, screen: &Screen) -> String {
             (Some(_), false) => "if it is gone",
         }
         .to_owned();
-        let rejoin = Request::Promote {
-            database: set.name.clone(),
-            to: plan.new_primary().cloned(),
-        };
         let width = returns.as_ref().unwrap_or(&gone).len();
         for (condition, request) in returns
-            .map(|returns| (returns, rejoin))
+            .map(|returns| (returns, Request::Rejoin(pod.clone())))
             .into_iter()
             .chain([(gone, Request::Rebuild(pod.clone()))])
         {
@@ -319,6 +352,11 @@ pub fn run(run: &Run, screen: &Screen) -> String {
 
 /// The headline: `plan for statefulset/db in namespace shop: scale from 3 to 2 replicas`.
 pub(super) fn headline(plan: &Plan) -> String {
+    let (subject, goal) = headline_parts(plan);
+    format!("{subject}: {goal}")
+}
+
+fn headline_parts(plan: &Plan) -> (String, String) {
     let goal = match &plan.goal {
         Goal::ScaleDown { from, to } | Goal::ScaleUp { from, to } => {
             format!("scale from {from} to {to} replicas")
@@ -405,16 +443,16 @@ pub(super) fn headline(plan: &Plan) -> String {
         | Goal::Rollout { .. } => plan.goal.to_string(),
         Goal::Undo { of } => format!("undo run {of}"),
     };
-    let headline = format!(
-        "plan for statefulset/{} in namespace {}: {goal}",
+    let subject = format!(
+        "plan for statefulset/{} in namespace {}",
         plan.workload.name, plan.workload.namespace
     );
     if !plan.unverified {
-        return headline;
+        return (subject, goal);
     }
-    format!(
-        "UNVERIFIED {headline}; never tested on a real cluster of {}",
-        plan.engine
+    (
+        format!("UNVERIFIED {subject}"),
+        format!("{goal}; never tested on a real cluster of {}", plan.engine),
     )
 }
 

@@ -7,6 +7,7 @@ use super::paragraph::Paragraph;
 use super::plan::{self, Detail};
 use super::style::{DIM, HEADLINE, PLAIN};
 use super::{Screen, phases};
+use crate::model::WorkloadName;
 use crate::phrase::{Text, ToText};
 use crate::plan::{Check, Effect, Goal, JournalEvent, MemberIs, Plan, Run};
 use crate::planner::Cost;
@@ -17,6 +18,9 @@ use crate::{engines, phrase};
 pub struct Outline {
     /// The database and the operation.
     pub headline: String,
+    /// The StatefulSets of the database.
+    #[serde(skip)]
+    pub statefulsets: Vec<WorkloadName>,
     /// The changes of the template, and the pods that do not work.
     pub findings: Vec<String>,
     /// The actions, in order.
@@ -25,6 +29,8 @@ pub struct Outline {
     pub accepted: Vec<crate::model::Accepted>,
     /// Notes for people.
     pub notes: Vec<Text>,
+    /// The notes that are the same for every run of this kind.
+    pub background: Vec<Text>,
     /// What the user accepts with the answer; `None` if only the update strategy changes.
     pub cost: Option<Cost>,
 }
@@ -65,41 +71,50 @@ impl Outline {
 
 /// Writes the actions of a rolling restart; with details, each with its plan.
 pub fn outline(outline: &Outline, detail: Detail, screen: &Screen) -> String {
+    if detail == Detail::Checks {
+        let mut out = actions(outline, Summaries::Shown, screen);
+        for note in &outline.background {
+            plan::write_note(&mut out, note, screen);
+        }
+        for one in outline.plans() {
+            out.push('\n');
+            out += &plan::plan(one, detail, screen);
+        }
+        return out + &consequences(outline, screen);
+    }
+
+    let short = &screen.eliding(outline.statefulsets.iter().map(WorkloadName::as_str));
+    let draw = |summaries, screen| {
+        (
+            actions(outline, summaries, screen),
+            consequences(outline, screen),
+        )
+    };
+    let (start, end) = [
+        draw(Summaries::Shown, screen),
+        draw(Summaries::Shown, short),
+    ]
+    .into_iter()
+    .find(|(start, end)| plan::fits(start.lines().count() + end.lines().count(), screen))
+    .unwrap_or_else(|| draw(Summaries::Omitted, short));
+    let hint = "-o wide shows the steps of each action, with their checks";
+    plan::join_with_hint(start, hint, &end, screen)
+}
+
+fn consequences(outline: &Outline, screen: &Screen) -> String {
     let mut lines = Vec::new();
     if let Some(cost) = &outline.cost {
         lines = cost
             .summary
             .consequences(&outline.accepted, &cost.caveats)
             .labelled();
-        lines.push(("no undo", cost.irreversible.to_owned()));
+        lines.push(("undo", cost.irreversible.to_owned()));
     }
-    let risks = outline
-        .accepted
-        .iter()
-        .map(ToString::to_string)
-        .unique()
-        .map(|text| ("risk", text));
-    lines.extend(risks);
-    let mut end = String::new();
-    phases::write_labelled(&mut end, lines, screen);
-    let mut out = actions(outline, Summaries::Shown, screen);
-    if detail == Detail::Effect {
-        if !plan::fits(out.lines().count() + end.lines().count(), screen) {
-            out = actions(outline, Summaries::Omitted, screen);
-        }
-        return plan::join_with_hint(
-            out,
-            "-o wide shows the steps of each action, with their checks",
-            &end,
-            screen,
-        );
-    }
-    out.extend(
-        outline
-            .plans()
-            .map(|one| format!("\n{}", plan::plan(one, detail, screen))),
-    );
-    out + &end
+    let risks = outline.accepted.iter().map(ToString::to_string).unique();
+    lines.extend(risks.map(|text| ("risk", text)));
+    let mut out = String::new();
+    phases::write_labelled(&mut out, lines, screen);
+    out
 }
 
 /// Whether each action has the summary of its plan. On a short screen they give way to the
@@ -123,7 +138,8 @@ fn actions(outline: &Outline, summaries: Summaries, screen: &Screen) -> String {
         }
         .write(out, screen);
     };
-    write(&mut out, "", &outline.headline, HEADLINE);
+    let (subject, goal) = outline.headline.split_once(": ").unwrap_or_default();
+    plan::write_title(&mut out, subject, goal, screen);
     out += &plan::notes(&outline.findings, screen);
     for (number, Action { description, plan }) in (1..).zip(&outline.actions) {
         write(&mut out, &format!("  {number:>2}  "), description, HEADLINE);
@@ -135,7 +151,7 @@ fn actions(outline: &Outline, summaries: Summaries, screen: &Screen) -> String {
         write(&mut out, "  - ", &note, PLAIN);
     }
     for note in &outline.notes {
-        write(&mut out, "  - ", &note.render(&screen.flags), PLAIN);
+        plan::write_note(&mut out, note, screen);
     }
     out
 }

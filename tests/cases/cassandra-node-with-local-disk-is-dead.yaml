@@ -2,7 +2,7 @@
 # after constructed
 # A person would say: node-3 is down, and the data of cassandra-2 is on its disk: bring the node back and repair (the hint window has passed), or, if it is lost, replace the member with a new claim and replace_address; deleting the pod alone does nothing
 # cause: node-not-ready node/node-3
-# shows: replace_address
+# shows: rebuild cassandra-2
 apiVersion: v1
 kind: List
 items:

@@ -1,7 +1,7 @@
 # readiness waits for green; one node with replica shards stays yellow
 # after elastic/helm-charts#551; the objects are our own
-# cause: pod-not-ready pod/search-0
-# shows: although the server works
+# cause: shards-unassigned statefulset/search
+# shows: fit-replicas
 apiVersion: v1
 kind: List
 items:

@@ -98,10 +98,11 @@ fn invalid_kubeconfigs() {
     error: the certificate authority of http://127.0.0.1:1: nothing.pem cannot be read: No such file or directory (os error 2)
     hint: check the file with `kubectl config view`, or pass another one with --kubeconfig
     ");
-    assert_snapshot!(with(&good, &["--client-certificate", "a.pem", "--client-key", "b.pem"]), @"
+    let certificate = ["--client-certificate", "a.pem", "--client-key", "b.pem"];
+    assert_snapshot!(with(&good.replace("http:", "https:"), &certificate), @"
     exit code 7
     --- stderr
-    error: cannot create a client for http://127.0.0.1:1: a.pem cannot be read: No such file or directory (os error 2)
+    error: cannot create a client for https://127.0.0.1:1: a.pem cannot be read: No such file or directory (os error 2)
     hint: check the file with `kubectl config view`, or pass another one with --kubeconfig
     ");
     assert_snapshot!(with(&kubeconfig("http://127.0.0.1:1", "{tokenFile: /nothing}"), &[]), @"

@@ -12,6 +12,7 @@ const AT_80: Screen = Screen {
     colour: false,
     unicode: true,
     flags: Flags::NONE,
+    elided: None,
 };
 const AT_160: Screen = Screen {
     width: Some(160),
@@ -19,6 +20,7 @@ const AT_160: Screen = Screen {
     colour: false,
     unicode: true,
     flags: Flags::NONE,
+    elided: None,
 };
 
 #[test]

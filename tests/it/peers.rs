@@ -17,6 +17,7 @@ const AT_80: Screen = Screen {
     colour: false,
     unicode: true,
     flags: Flags::NONE,
+    elided: None,
 };
 const WIDE: Layout = Layout {
     width: Width::Wide,
@@ -233,7 +234,7 @@ fn a_healthy_ring() {
       network   ordinals 1-3, service/ca: 3/3 names resolve
       sessions  0 open, 0 active
       rollout   complete; pdb/ca allows 1 disruption
-      unchecked data directory, age of the data
+      unchecked whether the data is on a PVC, when the database was created
 
     POD    READY   ROLE   SHARE               SESSIONS   PVC         SAFE
     ca-1   yes     UN     95.71 KiB, 100.0%   0 (0)      data-ca-1   yes
@@ -328,7 +329,8 @@ fn a_healthy_cluster_of_nodes_with_roles() {
       network   ordinals 1-3, service/os: 3/3 names resolve
       sessions  0 open, 0 active
       rollout   complete; pdb/os allows 1 disruption
-      unchecked data directory, age of the data, members outside these pods
+      unchecked whether the data is on a PVC, when the database was created, members
+                outside these pods
 
     POD    READY   ROLE    SHARE      SESSIONS   PVC         SAFE
     os-1   yes     dimr*   4 shards   0 (0)      data-os-1   yes
@@ -345,7 +347,8 @@ fn a_healthy_cluster_of_nodes_with_roles() {
       network   ordinals 1-3, service/os: 3/3 names resolve
       sessions  0 open, 0 active
       rollout   complete; pdb/os allows 1 disruption
-      unchecked data directory, age of the data, members outside these pods
+      unchecked whether the data is on a PVC, when the database was created, members
+                outside these pods
 
     POD    READY   ROLE    SHARE      SESSIONS   PVC         IP           DNS                RESTARTS   SAFE
     os-1   yes     dimr*   4 shards   0 (0)      data-os-1   127.0.0.21   os-1.os.shop.svc   0          yes

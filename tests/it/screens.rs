@@ -13,6 +13,7 @@ const AT_80: Screen = Screen {
     colour: false,
     unicode: true,
     flags: Flags::NONE,
+    elided: None,
 };
 const AT_160: Screen = Screen {
     width: Some(160),
@@ -20,6 +21,7 @@ const AT_160: Screen = Screen {
     colour: false,
     unicode: true,
     flags: Flags::NONE,
+    elided: None,
 };
 const WIDE: Layout = Layout {
     width: Width::Wide,
@@ -356,9 +358,9 @@ fn a_statefulset_during_a_scale_down_and_a_rollout() {
     statefulset/db in shop: healthy, 3/3 ready
       safe to stop: db-1 or db-2, one at a time
       engine    PostgreSQL 15.18 (image postgres:15), primary db-0, timeline 4
-      commits   wait for 1 replica, 2 confirm (ANY 1 (db_1, db_2))
+      commits   wait for 1 synchronous replica; 2 available
       storage   fast-local, pinned to nodes; PVCs are DELETED on scale-down, kept
-                when the StatefulSet is deleted; USED shows the node's disk usage
+                when the StatefulSet is deleted
       network   ordinals 0-2, service/db: 3/3 names resolve
       sessions  17 open, 3 active, 1 idle in transaction
       rollout   revision 6d5f8b7c9 1 of 3 updated, stops at partition 2,
@@ -388,7 +390,7 @@ fn twelve_ordinals_stay_in_order() {
       sessions  16 open, 3 active
       rollout   revision 6d5f8b7c9 complete; pdb/db allows 1 disruption
 
-    POD    READY  ROLE     LAG      SESSIONS  PVC         USED  NODE    SAFE
+    POD    READY  ROLE     LAG      SESSIONS  PVC         DISK  NODE    SAFE
     db-0   yes    primary  -        12 (3)    data-db-0   12%   node-1  no (1)
     db-1   yes    replica  0B 0s    4 (0)     data-db-1   12%   node-2  yes
     db-2   yes    replica  18Mi 4s  0 (0)     data-db-2   12%   node-3  yes

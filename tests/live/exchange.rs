@@ -460,7 +460,7 @@ fn the_primary_leaves_a_cordoned_node_and_the_candidate_rejoins_later() {
     );
     drop(cordoned);
     let (rejoin, _) = db.type_command(
-        &db.printed(&done.stderr, "--to db-0")
+        &db.printed(&done.stderr, "--in-place")
             .expect("a way to rejoin"),
     );
     assert_eq!(rejoin.code, 0, "{rejoin:?}");

@@ -86,6 +86,7 @@ mod troubles_clusters;
 mod troubles_data;
 mod troubles_replicas;
 mod troubles_servers;
+mod tutorial;
 mod upgrades;
 mod vault;
 mod yugabytedb;

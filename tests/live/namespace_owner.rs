@@ -65,7 +65,7 @@ fn fail_over_and_rejoin(db: &Database, before_failover: impl FnOnce()) {
     let fenced = db.namespace.field("pod/db-0", "{.metadata.uid}");
 
     drop(dead);
-    let rejoin = suggested(db, "--to");
+    let rejoin = suggested(db, "--in-place");
     assert_eq!(db.namespace.field("pod/db-0", "{.metadata.uid}"), fenced);
     proves("the finalizer keeps db-0 down when its node returns");
 

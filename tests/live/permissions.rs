@@ -1,6 +1,6 @@
 //! The roles of docs/rbac.md on a real API server.
 
-use crate::support::{Namespace, eventually, proves};
+use crate::support::{Namespace, Single, eventually, proves, run};
 
 /// The Roles that every change needs in the namespace.
 pub(crate) const CHANGE: [&str; 3] = ["status", "change", "journal"];
@@ -63,4 +63,28 @@ pub(crate) fn the_documented_roles_are_sufficient_for_scale_down_and_undo(namesp
         (3, runs + 2)
     );
     proves("a run and its undo keep their journals in another namespace");
+}
+
+/// OpenSSL 3.0 signs certificates of version 1, which kubectl accepts and rustls does not.
+#[test]
+fn a_client_certificate_of_version_1_works_through_the_printed_proxy() {
+    let namespace = Namespace::new("old-certificate");
+    let database = Single::REDIS;
+    database.start(&namespace, &database.manifest());
+    let script = r#"cd "$0"
+        openssl req -new -newkey rsa:2048 -nodes -subj /CN=dba -keyout v1.key -out v1.csr
+        openssl x509 -req -in v1.csr -signkey v1.key -out v1.crt
+        status="kubectl-stateful status db -n $1 --client-certificate v1.crt --client-key v1.key"
+        hint=$($status 2>&1 | tr '\n' ' ')
+        proxy=$(echo "$hint" | sed -n 's/.*keep `\(kubectl proxy[^`]*\)`.*/\1/p')
+        [ -n "$proxy" ]
+        eval "exec $proxy --port 0" >proxy.log &
+        trap "kill $!" EXIT
+        timeout 60 sh -c 'until grep -q serve proxy.log; do sleep 0.2; done'
+        $status --check --server "http://$(sed 's/.* //' proxy.log)""#;
+    run(
+        "bash",
+        &["-ec", script, &namespace.directory(), &namespace.name],
+    )
+    .ok();
 }

@@ -36,7 +36,7 @@ fn assert_replaced(namespace: &Namespace, member: &str) {
     namespace.exec(member, &["nodetool", "disablegossip"]).ok();
     let count = "CONSISTENCY ONE; SELECT count(*) FROM shop.orders";
     let rows = namespace.exec(member, &["cqlsh", "-e", count]).ok();
-    assert!(rows.contains(&format!(" {ROWS}\n")), "{rows}");
+    assert_eq!(rows.trim(), ROWS.to_string());
     namespace.exec(member, &["nodetool", "enablegossip"]).ok();
     namespace.stateful(&["status", "ca", "--wait"]).ok();
     proves(format!("{member} is in the ring again, with all rows"));
@@ -65,11 +65,12 @@ fn a_member_of_cassandra_loses_its_node() {
     let namespace = &cassandra();
     let node = Node::new(&namespace.field("pod/ca-2", "{.spec.nodeName}"));
     let _dead = node.kill();
-    run("kubectl", &["delete", "node", &node.name]).ok();
+    node.until_down();
 
-    let cure = namespace.printed_cure("ca", "ca-2");
+    let cure = namespace.printed_cure("ca", "NotReady");
     assert!(cure.contains("stateful rebuild ca-2"), "{cure}");
-    namespace.type_line(&cure);
+    // At a terminal, that is the answer to a question.
+    namespace.type_line(&format!("{cure} --allow node-off"));
     assert_replaced(namespace, "ca-2");
 }
 

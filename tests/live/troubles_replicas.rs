@@ -10,8 +10,8 @@ const POSTGRES: Single = Single::POSTGRES;
 /// Starts a master and two replicas with a password. The Service `db` selects all of them.
 fn redis(test: &str) -> Namespace {
     let start = r#"command: [sh, -c, '[ $HOSTNAME = db-0 ] || follow="--replicaof db-0.db-hl 6379";
-          exec redis-server --appendonly yes --repl-diskless-sync-delay 0 --requirepass $REDIS_PASSWORD
-          --masterauth $REDIS_PASSWORD $follow']"#;
+          exec redis-server --appendonly yes --repl-diskless-sync-delay 0
+          --requirepass $REDIS_PASSWORD --masterauth $REDIS_PASSWORD $follow']"#;
     let password =
         "env: [{name: REDIS_PASSWORD, valueFrom: {secretKeyRef: {name: db, key: password}}}]";
     let changes = [

@@ -124,3 +124,44 @@ fn postgres_returns_from_a_key_that_it_rejects_and_from_a_missing_image() {
     namespace.apply(&edited(&POSTGRES.manifest(), &[missing]));
     go_back("has not worked since this change");
 }
+
+#[test]
+fn postgres_lacks_its_database_and_later_the_rule_for_its_clients() {
+    let namespace = &start(&POSTGRES, "pg-locked-out");
+    let named = ("env: [", "env: [{name: POSTGRES_DB, value: shop}, ");
+    namespace.apply(&edited(&POSTGRES.manifest(), &[named]));
+    assert_eq!(namespace.follow("db", "lacks database shop").len(), 1);
+    let connect = "PGPASSWORD=$0 psql -h db -U postgres -d shop -c ''";
+    eventually("a login", || {
+        let login = namespace.exec("client", &["sh", "-c", connect, Single::PASSWORD]);
+        (login.code == 0).then_some(()).ok_or(login.combined())
+    });
+
+    let only_local = "echo local all all trust >$PGDATA/pg_hba.conf && pg_ctl reload";
+    namespace.exec("db-0", &["sh", "-c", only_local]).ok();
+    in_background(namespace, &format!("while sleep 2; do {connect}; done"));
+    namespace.until_plain_status_shows("no pg_hba.conf entry for host");
+}
+
+#[test]
+fn mariadb_drops_the_clients_that_send_large_rows() {
+    let namespace = &start(&Single::MARIADB, "maria-packet");
+    let lower = "set global max_allowed_packet = 65536";
+    Single::MARIADB.query(namespace, Single::PASSWORD, lower);
+    let send = "printf 'select \"%0100000d\"' 0 | MYSQL_PWD=$0 mysql -h db -uroot";
+    in_background(namespace, &format!("while sleep 2; do {send}; done"));
+    namespace.until_plain_status_shows("max_allowed_packet");
+}
+
+#[test]
+fn redis_in_protected_mode_gets_its_clients_back() {
+    let namespace = &start(&Single::REDIS, "redis-protected");
+    let protect = ["redis-cli", "CONFIG", "SET", "protected-mode", "yes"];
+    namespace.exec("db-0", &protect).ok();
+    namespace.stateful(&["status", "--check"]).ok();
+
+    let ping = namespace.exec("client", &["redis-cli", "-h", "db", "PING"]);
+    assert!(ping.combined().contains("DENIED"), "{ping:?}");
+    assert_eq!(namespace.follow("db", "protected mode").len(), 1);
+    Single::REDIS.assert_serves(namespace, "");
+}

@@ -146,10 +146,16 @@ fn upgrade_with(tool: &'static str) {
     namespace.stateful(&["status", "db", "--wait"]).ok();
     proves("a refused upgrade is mended");
 
-    let helm = format!("{ROOT}/scripts/tool {tool} ");
-    let page =
-        include_str!("../../docs/tasks/upgrade-chart.md").replace("\nhelm ", &format!("\n{helm}"));
-    type_block(namespace, &page, "rollback db 1");
+    // Helm reads Secrets, which the roles of the plugin do not allow.
+    let helm = |verb: &str| {
+        let line = format!("{ROOT}/scripts/tool {tool} {verb} -n {}", namespace.name);
+        run("sh", &["-c", &line]).ok()
+    };
+    let file = format!("{}/first.yaml", namespace.directory());
+    std::fs::write(&file, helm("get manifest db --revision 1")).expect("a file");
+    let recreate = format!("kubectl stateful recreate -f - -n {}", namespace.name);
+    namespace.type_line(&format!("cat {file} | {recreate}"));
+    helm("rollback db 1");
     let selector = "{.spec.selector.matchLabels.app}";
     assert_eq!(namespace.field("statefulset/db", selector), "db");
     namespace.stateful(&["status", "db", "--wait"]).ok();
@@ -312,7 +318,7 @@ fn a_recreation_that_is_killed_at_any_request_is_resumed_or_undone() {
 }
 
 /// Types the block of a page that has this text, in the namespace of the test.
-fn type_block(namespace: &Namespace, page: &str, text: &str) -> String {
+pub(crate) fn type_block(namespace: &Namespace, page: &str, text: &str) -> String {
     let mut blocks = page
         .split("```")
         .filter_map(|block| block.strip_prefix("sh\n"));

@@ -284,7 +284,7 @@ fn a_pipeline_passes_without_access_to_kubelets_and_reports_that() {
     scene.forbid("get nodes/proxy");
     let output = scene.run(&["status", "--check"]).expect_exit(0);
     assert!(
-        output.contains("not checked: volume statistics"),
+        output.contains("volume usage unknown (forbidden: get nodes/proxy)"),
         "{output:?}"
     );
     scene

@@ -71,5 +71,10 @@ fn statefulset_scaled_to_0_has_no_warnings_and_lists_its_pvcs() {
     assert_eq!(orphaned["severity"], "note");
     assert!(orphaned["next"].is_null(), "that would delete all data");
     scene.run(&["status", "q", "--check"]).expect_exit(0);
-    assert!(scene.run(&["status"]).expect_exit(0).contains("0/0"));
+    assert!(
+        scene
+            .run(&["status"])
+            .expect_exit(0)
+            .contains("scaled to 0")
+    );
 }

@@ -98,13 +98,13 @@ fn the_way_of_the_primary_follows_from_the_installation() {
     let scene = without_write_service(postgres());
     assert_eq!(
         looks(&scene),
-        "shop db-0 primary exchange, then stop db-1 write pause"
+        "shop db-0 primary restart on the volumes of db-1, stop db-1 write pause"
     );
     assert!(
         scene
             .run(&["drain", "node-1", "--dry-run"])
             .expect_exit(0)
-            .contains("exchange, then stop db-1")
+            .contains("restart on the volumes of db-1, stop db-1")
     );
     assert_eq!(scene.changes(), [""; 0]);
     scene.run(&["status", "--node", "node-9"]).expect_exit(2);

@@ -162,7 +162,7 @@ fn provisioner_that_does_not_respond_is_named() {
     let before = objects(&scene);
     scene.cluster(|cluster| cluster.has_scheduler = false);
     let running = scene.start(&MIGRATE);
-    running.wait_for_text("rancher.io/local-path is provisioning the volume of pvc/");
+    running.wait_for_text("rancher.io/local-path has not provisioned the volume of pvc/");
     running.wait_for_text("-data-db-0 on node-4");
     running.interrupt().expect_exit(130);
     scene.run(&UNDO).expect_exit(0);

@@ -273,7 +273,7 @@ fn terminate_unnoticed(scene: &Scene, end_of_grace: &str) {
 
 #[test]
 fn a_fenced_pod_rejoins_for_both_users_and_is_rebuilt_by_an_administrator() {
-    const REJOIN: &str = "promote redis --to redis-1";
+    const REJOIN: &str = "rebuild redis-0 --in-place";
     let scene = after_failover();
     add_fence_finalizer(&scene, "pods/redis-0");
     scene.patch(

@@ -327,7 +327,7 @@ fn failure_during_migration(journal: &str) -> (Scene, Running) {
     set_unresponsive(&scene, &[]);
     let line = format!("migrate db-2 --to node-4 --yes --journal {journal}");
     let migration = scene.start(&words(&line));
-    migration.wait_for_text("is provisioning the volume");
+    migration.wait_for_text("has not provisioned the volume");
     migration.signal("STOP");
     fail_primary(&scene);
     (scene, migration)

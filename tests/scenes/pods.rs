@@ -63,7 +63,7 @@ fn restarting_container_is_reported_with_its_exit_code_and_the_command_that_show
     };
     assert_eq!(
         [reads_log(&["status"]), reads_log(&["report"])],
-        [(false, false); 2]
+        [(true, false), (false, false)]
     );
     assert_eq!(reads_log(&["report", "--logs"]), (true, true));
     let list = scene
@@ -176,11 +176,11 @@ fn unrelated_pod_with_the_name_of_an_ordinal_blocks_it_until_it_is_deleted() {
 }
 
 #[test]
-fn a_healthy_database_causes_no_request_for_evidence() {
+fn a_healthy_database_causes_no_request_for_evidence_but_its_recent_logs() {
     let scene = crate::postgres::postgres();
     scene.status("db");
     let is_evidence = |path: &String| {
-        ["/log", "/networkpolicies", "/volumeattachments"]
+        ["/networkpolicies", "/volumeattachments"]
             .iter()
             .any(|end| path.ends_with(end))
     };
@@ -192,4 +192,7 @@ fn a_healthy_database_causes_no_request_for_evidence() {
             .find(is_evidence),
         None
     );
+    let requests = scene.requests().into_iter();
+    let logs = requests.filter(|request| request.path.ends_with("/log"));
+    assert_eq!(logs.count(), 3);
 }

@@ -7,7 +7,10 @@ use crate::scene::Scene;
 
 #[test]
 fn governing_service_that_is_missing_or_selects_no_pods() {
-    let scene = Scene::new("q", "busybox:1.37", 1);
+    let alone = Scene::new("q", "busybox:1.37", 1).status("q");
+    assert!(!codes(&alone).contains(&"service-missing"));
+
+    let scene = Scene::new("q", "busybox:1.37", 2);
     let report = scene.status("q");
     assert!(
         codes(&report).contains(&"service-missing"),

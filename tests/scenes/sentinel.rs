@@ -369,7 +369,7 @@ fn sentinels_of_earlier_pods_are_reported_if_they_prevent_a_failover() {
     });
     let output = scene.run(&["status", "node", "--check"]).expect_exit(8);
     assert!(
-        output.contains("2 of 5 no longer exist") && output.contains("SENTINEL RESET"),
+        output.contains("cannot run a failover") && output.contains("promote node --to node-0"),
         "{output:?}"
     );
 }

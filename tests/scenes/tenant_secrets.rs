@@ -177,7 +177,7 @@ fn an_announced_name_joins_a_statefulset_only_if_its_pod_agrees() {
         scene.exec(move |_, call| prints(answer(call)?.stdout.replace("db-0.db", source)));
         scene
             .run(&["promote", "db", "--failover", "--dry-run"])
-            .contains("are one database")
+            .contains("are not declared as one database")
     };
     assert!(is_joined_with_source("db-0.db"));
     assert!(!is_joined_with_source("elsewhere"));

@@ -472,7 +472,7 @@ fn recreate_asks_on_the_terminal_if_its_input_is_a_pipe() {
     let run = scene.start_on_terminal(&["recreate", "-f", "-", "<", &file]);
     run.wait_for_text("[y/N]");
     run.send_keys("y\n");
-    assert!(run.wait().expect_exit(0).contains("upgrade as usual"));
+    assert!(run.wait().expect_exit(0).contains("next, upgrade without"));
 }
 
 #[test]

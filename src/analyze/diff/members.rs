@@ -167,7 +167,8 @@ fn restarted(update: &Update<'_>, new: &Workload) -> Option<Prediction> {
     })
 }
 
-/// The controller replaces a pod even if `restart` would refuse that, because its data ends with it.
+/// The controller replaces a pod even if `restart` would refuse that, because its data ends with
+/// it.
 fn loses_data(running: &Running<'_>, restarted: &[PodName]) -> Option<Prediction> {
     let rows = running.rows.iter();
     let mut rows = rows.filter(|row| restarted.contains(&row.pod));

@@ -159,10 +159,7 @@ impl<'a> OrdinalContext<'a> {
 
     /// Whether its volumes were taken from it, which only a user who may patch PVs can revert.
     pub(crate) fn has_fenced_volumes(&self) -> bool {
-        self.claims.iter().any(|pvc| match pvc.volume {
-            Some(volume) => volume.is_fenced(),
-            None => pvc.claim.is_some_and(|claim| claim.is_fenced),
-        })
+        self.claims.iter().any(ClaimContext::is_fenced)
     }
 
     /// The name of the node that one of its volumes is pinned to.
@@ -183,6 +180,15 @@ pub(crate) struct ClaimContext<'a> {
     pub(crate) named_volume: Option<&'a Volume>,
     pub(crate) reach: Reach<'a>,
     pub(crate) usage: Option<&'a VolumeUsage>,
+}
+
+impl ClaimContext<'_> {
+    pub(crate) fn is_fenced(&self) -> bool {
+        match self.volume {
+            Some(volume) => volume.is_fenced(),
+            None => self.claim.is_some_and(|claim| claim.is_fenced),
+        }
+    }
 }
 
 impl ClaimContext<'_> {

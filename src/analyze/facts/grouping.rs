@@ -100,8 +100,8 @@ pub fn group_by_links(snapshot: &mut Snapshot, criteria: &Criteria) {
     add_service_names(snapshot);
 }
 
-/// The `others` that may have replicas of a primary of the snapshot, where nothing but the answer of
-/// that replica relates the two: MySQL lists a replica only by its ID, and no primary lists one
+/// The `others` that may have replicas of a primary of the snapshot, where nothing but the answer
+/// of that replica relates the two: MySQL lists a replica only by its ID, and no primary lists one
 /// that is disconnected.
 pub fn possible_followers(
     snapshot: &Snapshot,
@@ -125,9 +125,14 @@ pub fn possible_followers(
         let strangers = topology.members_without_pod.value();
         // An address identifies a replica by itself.
         let is_anonymous = (topology.members.iter()).all(|one| one.follower_addresses.is_empty());
+        // A primary that lists its replicas could contradict their claims.
+        let is_alone = topology.members.len() == 1
+            && topology.primaries().count() == 1
+            && is_anonymous
+            && strangers.is_none_or(Vec::is_empty);
         if is_anonymous && strangers.is_some_and(|names| !names.is_empty()) {
             found.extend(alike.iter().map(|set| set.meta.uid.clone()));
-        } else if topology.members.len() == 1 && topology.primaries().count() == 1 {
+        } else if is_alone {
             let related = alike.iter().filter(|other| is_related(own, other));
             found.extend(related.map(|set| set.meta.uid.clone()));
         }

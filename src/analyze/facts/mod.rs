@@ -365,7 +365,8 @@ pub enum PodState {
 pub struct RowClaim {
     /// Its name.
     pub name: ClaimName,
-    /// `Bound`, `Pending`, `Lost`, `Terminating`, or `Missing` if it does not exist.
+    /// `Bound`, `Pending`, `Lost`, `Terminating`, `Fenced` if it is `Lost` on purpose, or `Missing`
+    /// if it does not exist.
     pub phase: String,
     /// Its PV.
     pub volume: Option<VolumeName>,

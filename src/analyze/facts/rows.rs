@@ -60,6 +60,8 @@ fn describe_claim(context: &SetContext<'_>, pvc: &ClaimContext<'_>) -> RowClaim 
     };
     let phase = if claim.meta.deleting.is_some() {
         "Terminating"
+    } else if claim.phase == "Lost" && pvc.is_fenced() {
+        "Fenced"
     } else {
         claim.phase.as_str()
     };

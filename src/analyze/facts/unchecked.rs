@@ -28,13 +28,13 @@ pub(super) fn of(
     let open = [
         (
             places.all(|place| place.value().is_none()),
-            "data directory",
+            "whether the data is on a PVC",
         ),
         (
             topology
                 .serving()
                 .all(|member| member.initialised.is_none()),
-            "age of the data",
+            "when the database was created",
         ),
         (lists_others, "members outside these pods"),
         (

@@ -13,7 +13,7 @@ use super::workload::nodes;
 use super::{evidence, network};
 use crate::analyze::facts::context::{ClaimContext, DatabaseContext, OrdinalContext, SetContext};
 use crate::analyze::facts::leadership::is_receiving;
-use crate::analyze::facts::{role_reset, state};
+use crate::analyze::facts::{revisions, role_reset, state};
 use crate::model::{
     Call, Change, Code, Command, Finding, Form, Known, Member, Node, NodeName, Phase,
     PodManagement, PodName, Remedy, Request, Role, Severity, Subject, Topology, Variant, Verb,
@@ -832,6 +832,11 @@ impl<'s, 'a> Surroundings<'s, 'a> {
                 let member = self.topology.member(&self.ordinal?.name)?;
                 member.rejects_login.then(|| member.pod.to_string())?
             }
+            "corrected" => self
+                .ordinal
+                .filter(|ordinal| revisions::is_left_behind(set, ordinal))?
+                .name
+                .to_string(),
             "blocked" => {
                 let is_ordered = workload.pod_management == PodManagement::OrderedReady;
                 set.desired_ordinals()
@@ -936,9 +941,9 @@ fn next_placeholder(text: &str) -> Option<(&str, &str, &str)> {
 mod tests {
     use super::*;
 
-    const WORDS: &str = "name ns set only former later database pod logs crashed pvc pv node pinned \
-                         unpinned replica primary older alive rejecting blocked original \
-                         waited patience memory unresolved linked most id";
+    const WORDS: &str = "name ns set only former later database pod logs crashed pvc pv node \
+                         pinned unpinned replica primary older alive rejecting corrected blocked \
+                         original waited patience memory unresolved linked most id";
 
     /// The texts of an option in which words are replaced.
     fn templates(choice: &Choice) -> Vec<&str> {

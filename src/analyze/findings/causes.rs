@@ -422,6 +422,7 @@ impl<'s, 'a> Causes<'s, 'a> {
                 node_down()
             }
             Code::ProbeFailed | Code::PodWithoutMember | Code::NameMissing => stopped()
+                .or_else(|| self.storage(ordinal, &[Code::VolumeNodeGone]))
                 .or_else(suspect)
                 .or_else(|| self.lost_data().filter(|_| finding.logged().is_empty()))
                 .or_else(|| pod(&[Code::SeparateCluster]))

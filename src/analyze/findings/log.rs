@@ -265,8 +265,30 @@ pub(super) struct RepeatedError {
     pub(super) source: Source,
 }
 
+/// The state of a server that decides which errors of its clients are its own trouble.
+#[derive(Clone, Copy)]
+pub(super) struct ServerState<'a> {
+    pub(super) is_replica: bool,
+    pub(super) has_clients: bool,
+    /// The address of its pod, from which its probes and ours connect.
+    pub(super) address: &'a str,
+}
+
+impl ServerState<'_> {
+    /// Whether a line shows that a setting of the server turns a client away.
+    fn turns_away(&self, line: &str) -> bool {
+        if let Some((_, rest)) = line.split_once("FATAL:  no pg_hba.conf entry for host \"") {
+            let host = rest.split('"').next().unwrap_or_default();
+            // Beside working clients, the rules may keep this one out on purpose.
+            return !self.has_clients
+                && !["[local]", "127.0.0.1", "::1", self.address].contains(&host);
+        }
+        line.ends_with("(Got a packet bigger than 'max_allowed_packet' bytes)")
+    }
+}
+
 /// The most frequent failure of a working server since it has last recovered.
-pub(super) fn repeated_error(log: &Quote, is_replica: bool) -> Option<RepeatedError> {
+pub(super) fn repeated_error(log: &Quote, server: ServerState<'_>) -> Option<RepeatedError> {
     let mut errors = Vec::new();
     for (author, line) in attribute(log.unmarked()) {
         let message = Message::parse(line);
@@ -276,11 +298,11 @@ pub(super) fn repeated_error(log: &Quote, is_replica: bool) -> Option<RepeatedEr
         }
         // A line without a severity may belong to a warning. The gravest sign of Redis is `#`.
         let has_severity = !message.is_detail || line.split_whitespace().nth(5) == Some("#");
-        if message.level >= Level::Error
+        let is_own = message.level >= Level::Error
             && has_severity
             && !has(FAILED_LOGINS)
-            && may_be_own_failure(author, line, is_replica)
-        {
+            && may_be_own_failure(author, line, server.is_replica);
+        if is_own || server.turns_away(line) {
             errors.push((author, message));
         }
     }
@@ -561,7 +583,12 @@ mod tests {
     #[test]
     fn only_failures_of_the_server_that_repeat_since_its_last_recovery_count() {
         let count = |log: String, is_replica| {
-            repeated_error(&log.into(), is_replica).map_or(0, |error| error.count)
+            let server = ServerState {
+                is_replica,
+                has_clients: false,
+                address: "10.0.0.1",
+            };
+            repeated_error(&log.into(), server).map_or(0, |error| error.count)
         };
         let of_session = |error: &str| {
             format!("2027-01-04 [77] ERROR:  {error}\n2027-01-04 [77] STATEMENT:  select\n")
@@ -580,6 +607,11 @@ mod tests {
         assert_eq!(count(lost.clone(), true), 3);
         let back = "2027-01-04 [9] LOG:  started streaming WAL from primary\n";
         assert_eq!(count(lost + back, true), 0);
+
+        let refusal =
+            |host| format!("2027-01-04 [9] FATAL:  no pg_hba.conf entry for host \"{host}\"\n");
+        assert_eq!(count(refusal("10.0.0.2").repeat(3), false), 3);
+        assert_eq!(count(refusal("10.0.0.1").repeat(3), false), 0);
 
         let login = "2027-01-04 [9] FATAL:  role \"root\" does not exist\n";
         let warning = "WARN no route\njava.io.IOException: the connection has failed\n";

@@ -222,7 +222,7 @@ pub(crate) fn find(
                  data",
             )
             .option(
-                "restart it with its data; writes to the present volume stay there, and it is retained",
+                "restart it with its data; the present volume is retained with its writes",
                 Command::from(Call::Line(kubectl(
                     "stateful {} {} --volume {} -n {}",
                     &[&command, &set(), &volume, &context.namespace()],
@@ -386,8 +386,8 @@ fn fenced_out_of_range(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>) -
 
 fn explain_fence(ordinal: &OrdinalContext<'_>) -> String {
     if ordinal.has_fenced_volumes() {
-        return "it may be a former primary, so its PVC is Lost on purpose: do not delete that; its \
-                volume is kept"
+        return "it may be a former primary, so its volume is kept apart; do not delete its PVC, \
+                which kubectl shows as Lost"
             .to_owned();
     }
     let finalizer = ordinal.pod.map_or(FENCE_FINALIZER, Pod::fence_finalizer);
@@ -545,13 +545,10 @@ fn fenced_member(
                 "or give it a new volume on another node",
                 context.plugin(Request::Rebuild(pod.clone())),
             ),
-        Some(primary) if !topology.has_role(pod) => finding
+        Some(_) if !topology.has_role(pod) => finding
             .option(
                 "let it rejoin, without its unreplicated data",
-                context.plugin(Request::Promote {
-                    database,
-                    to: Some(primary.pod.clone()),
-                }),
+                context.plugin(Request::Rejoin(pod.clone())),
             )
             .option(
                 "or keep its volume, and give it a new one",

@@ -187,6 +187,12 @@
   options:
     - select nodes with another architecture, or use another image => get nodes -L kubernetes.io/arch
 - codes: [pod-pending, pod-not-ready]
+  texts: [imagepullbackoff, errimagepull, invalidimagename, errimageneverpull]
+  cause: cannot pull {its} image
+  why: other members run with the current template, but {corrected} keeps its old revision
+  options:
+    - delete the pod, and the new one gets the current template => DELETE_POD; its PVCs are kept
+- codes: [pod-pending, pod-not-ready]
   texts: [imagepullbackoff, errimagepull]
   cause: cannot pull {its} image
   why: Bitnami has moved old tags to bitnamilegacy, which gets no updates

@@ -92,7 +92,7 @@ fn a_fence_is_only_removed_if_no_other_member_was_promoted() {
     );
     assert_eq!(
         ways_back(abandoned(false), Role::Primary),
-        ["kubectl stateful promote", "kubectl stateful rebuild"]
+        ["kubectl stateful rebuild"; 2]
     );
     assert_eq!(
         ways_back(RunState::NeedsResume, Role::Primary),

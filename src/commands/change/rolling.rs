@@ -386,10 +386,12 @@ impl Rolling<'_> {
         let cost = planner::cost_of_actions(&situation, kind, actions, plans);
         Ok(Outline {
             headline,
+            statefulsets: situation.statefulsets().map(Workload::name).collect(),
             findings,
             accepted,
             actions: shown,
             notes: self.notes(snapshot, actions, members)?,
+            background: self.background(members),
             cost,
         })
     }
@@ -402,12 +404,6 @@ impl Rolling<'_> {
     ) -> Result<Vec<Text>, Failure> {
         let kind = self.restart.rolling.kind;
         let situation = self.input.situation(snapshot, self.criteria)?;
-        let order = if situation.is_ready() {
-            ""
-        } else {
-            "pods that are down are replaced first; then "
-        };
-
         let mut notes = Vec::new();
         notes.extend(
             actions
@@ -419,22 +415,15 @@ impl Rolling<'_> {
                 notes.extend(situation.stop_notes(pod));
             }
         }
-        if members > 1 {
-            notes.push(text!(
-                "{order}one member is down at a time, and is in sync before the next"
-            ));
+        if members > 1 && !situation.is_ready() {
+            notes.push("pods that are down are replaced first".into());
         }
         if members > 0 {
             notes.extend(planner::upgrade_notes(&situation, &self.restart));
             if self.restart.rolling.changes_startup && situation.is_alone() {
                 notes.push(CHANGED_START.into());
-            } else {
+            } else if self.restart.rolling.changes_startup {
                 notes.push(UNCHECKED_CONFIGURATION.into());
-            }
-            if kind == RestartKind::Migration {
-                notes.push(MIGRATION_TAINT.into());
-            } else {
-                notes.extend(situation.restart_note());
             }
             if kind == RestartKind::Expansion {
                 notes.push("the file systems have not grown while they are mounted".into());
@@ -448,6 +437,20 @@ impl Rolling<'_> {
         }
         notes.extend(self.storage_notes(snapshot)?);
         Ok(notes)
+    }
+
+    fn background(&self, members: usize) -> Vec<Text> {
+        let mut notes = Vec::new();
+        if members > 1 {
+            notes.push("one member is down at a time, and is in sync before the next".into());
+        }
+        if members > 0 && !self.restart.rolling.changes_startup {
+            notes.push(UNCHECKED_CONFIGURATION.into());
+        }
+        if members > 0 && self.restart.rolling.kind == RestartKind::Migration {
+            notes.push(MIGRATION_TAINT.into());
+        }
+        notes
     }
 
     fn storage_notes(&self, snapshot: &Snapshot) -> Result<Vec<Text>, Failure> {

@@ -25,7 +25,7 @@ mod tests;
 use crate::engine::condition::{WithId, judge};
 use crate::engine::fingerprint::Fingerprint;
 use crate::engine::{
-    AdditionMethod, Engine, FixedSettings, Maintenance, RemovalMethod, Restart, Resync,
+    AdditionMethod, Engine, FixedSettings, Maintenance, Operations, RemovalMethod, Restart, Resync,
 };
 
 /// How a workload is recognised as Cassandra. Port 9042 alone could also be YugabyteDB or Scylla.
@@ -80,7 +80,10 @@ pub(super) const ENGINE: Engine = Engine {
     resync: Resync::Verified(replacement::rebuild),
     clients: nodetool::CLIENTS,
     role_probes: &[nodetool::Query::Status.id()],
-    operations: nodetool::OPERATIONS,
+    operations: Operations {
+        pipes: &[(nodetool::FIND_NEW_NODE, nodetool::REPAIR_NEW_NODE)],
+        ..nodetool::OPERATIONS
+    },
     fixed_settings: FixedSettings::JVM,
     restart: Restart {
         maintenance: |answers, request| Maintenance::draining(nodetool::drain(answers, request)),

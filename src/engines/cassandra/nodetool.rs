@@ -31,7 +31,8 @@ const DRAIN_SCRIPT: &str = concat!(
 
 const NODETOOL: &str = concat!(
     include_str!("../env_or_file.sh"),
-    include_str!("nodetool.sh")
+    include_str!("nodetool.sh"),
+    include_str!("ring.sh")
 );
 const REMOVE: &str = include_str!("remove-node.sh");
 const RELOAD_SEEDS: &str = include_str!("reload-seeds.sh");
@@ -105,11 +106,11 @@ operations! {
     DECOMMISSION = "cassandra.decommission" () => |args| change_argv(DECOMMISSION_SCRIPT, args);
     DRAIN = "cassandra.drain" () => |args| change_argv(DRAIN_SCRIPT, args);
     REMOVE_DEAD_NODE = "cassandra.remove-node" (Word)
-        => |args| change_argv(&[NODETOOL, REMOVE, "ok\n"].concat(), args);
+        => |args| change_argv(&[NODETOOL, include_str!("poll-removal.sh")].concat(), args);
     FIND_NEW_NODE = "cassandra.reload-seeds" ()
         => |args| change_argv(&[NODETOOL, RELOAD_SEEDS, "ok reloaded\n"].concat(), args);
     REPAIR_NEW_NODE = "cassandra.repair" ()
-        => |args| change_argv(&[NODETOOL, "receive\n", REPAIR, "ok\n"].concat(), args);
+        => |args| change_argv(&[NODETOOL, include_str!("poll-repair.sh")].concat(), args);
 }
 
 /// Plans `nodetool drain`: the other nodes stop sending requests, and the next start has no commit

@@ -14,8 +14,9 @@ port=$(env_or_file CASSANDRA_JMX_PORT_NUMBER)
 # Only this variable overrides the options of the script nodetool, which takes the heap size of the server. A short-lived JVM starts faster
 # without the C2 compiler.
 start_jvm() { _JAVA_OPTIONS="-Xms8m -Xmx$(heap_mib 64)m -XX:TieredStopAtLevel=1" "$nodetool" "$@"; }
-run_nodetool() {
+call_nodetool() {
   if [ -n "$password" ]; then set -- -u "${user:-cassandra}" -pwf /dev/stdin "$@"; fi
   if [ -n "$port" ]; then set -- -p "$port" "$@"; fi
-  printf '%s %s\n' "${user:-cassandra}" "$password" | with_room 80 start_jvm "$@"
+  printf '%s %s\n' "${user:-cassandra}" "$password" | start_jvm "$@"
 }
+run_nodetool() { with_room 80 call_nodetool "$@"; }

@@ -269,7 +269,7 @@ fn write_file(member: &MemberServer, description: String, kind: &str, need: Need
 
 pub(super) fn write_spare_aof(member: &MemberServer, need: Need) -> Step {
     let description = format!(
-        "leave a spare append-only file on the volume of {}",
+        "save the data of {} also for a restart with appendonly",
         member.pod.name
     );
     Step {

@@ -134,6 +134,7 @@ pub fn plan(
         ];
         by(target.effect(DebugStage::Restore))
     } else {
+        plan.summary = Summary::of_data("only what you do in the shell changes it");
         Undo::Impossible {
             why: "without --copy, your changes to the files are final".into(),
         }
@@ -459,8 +460,7 @@ fn stop_notes(situation: &Situation<'_>, member: &PodName) -> Vec<Text> {
     if is_server_down(situation, member) {
         return Vec::new();
     }
-    let mut notes = Vec::from_iter(situation.restart_note());
-    notes.extend(situation.stop_notes(member));
+    let mut notes = situation.stop_notes(member);
     notes.extend(redundancy_note(situation, member, None));
     notes
 }

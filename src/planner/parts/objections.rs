@@ -174,9 +174,11 @@ pub(crate) fn check_other_copies(situation: &Situation<'_>, name: &PodName) -> O
         );
     }
 
+    // All others have responded, so an unresponsive member is this one.
     let unknown = topology
         .objections
         .iter()
+        .filter(|objection| objection.rule != Rule::Unresponsive)
         .find(|objection| !objection.is_about(name) && objection.is_unknown())
         .map(|objection| objection.reason.as_str());
     let critical = topology

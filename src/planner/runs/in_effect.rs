@@ -98,9 +98,10 @@ impl<'a> InEffect<'a> {
             if self.can_continue_without_old_volumes() {
                 return None;
             }
-            // Nobody can tell whether the candidate was promoted, so it must be fenced.
+            // The journal lags behind the steps of a pause. So the candidate may have been
+            // promoted, and must be fenced.
             let may_be_promoted = plan.new_primary().filter(|_| {
-                self.run.has_started_point_of_no_return() && plan.exchanged_primary().is_none()
+                self.run.restored_primary().is_some() && plan.exchanged_primary().is_none()
             });
             let members = [self.run.former_primary(), may_be_promoted];
             let mut members = members.into_iter().flatten();

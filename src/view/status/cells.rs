@@ -114,6 +114,8 @@ pub(super) fn claim(claim: &RowClaim, more: usize) -> Cell {
     };
     if claim.phase == "Bound" {
         Cell::new(format!("{}{more}", claim.name))
+    } else if claim.phase == "Fenced" {
+        Cell::new(format!("{} (kept){more}", claim.name))
     } else {
         Cell::styled(format!("{} ({}){more}", claim.name, claim.phase), BAD)
     }

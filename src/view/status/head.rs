@@ -1,18 +1,27 @@
 //! The headline, and one line for each aspect of the StatefulSet.
 
-use super::{Omit, cells, findings, knows_engine};
+use super::{Omit, cells, findings, is_only_member, knows_engine};
 use crate::analyze::facts::{Head, Owner, PdbSummary, Rollout, is_peer_cluster};
 use crate::analyze::report::Report;
 use crate::model::{Code, Known, PodName, Role};
 use crate::phrase;
-use crate::view::Screen;
 use crate::view::paragraph::Paragraph;
 use crate::view::style::{DIM, HEADLINE, PLAIN};
+use crate::view::{Layout, Screen, Width};
 
 const INDENT: usize = 12;
 
-pub(super) fn write_headline(out: &mut String, report: &Report, omit: Omit, screen: &Screen) {
+pub(super) fn write_headline(
+    out: &mut String,
+    report: &Report,
+    omit: Omit,
+    layout: Layout,
+    screen: &Screen,
+) {
     let (state, mut verdict) = headline(report);
+    if is_only_member(report, layout) && report.is_healthy() {
+        verdict.take_if(|verdict| *verdict == report.head.verdict.safe_to_stop);
+    }
     if omit >= Omit::Details && report.first_problem().is_some() {
         // The cause follows on the same screen.
         verdict = report.head.verdict.alarm.clone().or(verdict);
@@ -48,11 +57,13 @@ pub(super) fn write_details(
     report: &Report,
     sets: &[Report],
     omit: Omit,
+    layout: Layout,
     screen: &Screen,
 ) {
+    let is_alone = is_only_member(report, layout);
     let mut lines = vec![
-        ("engine", describe_engine(report)),
-        ("commits", commits(&report.head)),
+        ("engine", describe_engine(report, is_alone)),
+        ("commits", commits(&report.head, layout)),
     ];
     lines.extend(
         std::iter::once("clients")
@@ -84,6 +95,12 @@ pub(super) fn write_details(
         lines.extend(by_statefulset("managed", sets, |set| {
             set.head.owner.as_ref().map(manager).unwrap_or_default()
         }));
+    } else if is_alone {
+        lines.push(("storage", storage(report)));
+        if report.head.rollout != Rollout::Complete {
+            lines.push(("rollout", rollout(report)));
+        }
+        lines.extend(report.head.owner.iter().map(|by| ("managed", manager(by))));
     } else {
         lines.extend([
             ("storage", storage(report)),
@@ -104,7 +121,7 @@ pub(super) fn write_details(
     lines.extend(
         report
             .first_problem()
-            .filter(|_| omit == Omit::Nothing)
+            .filter(|_| omit == Omit::Nothing && !is_alone)
             .map(|_| ("pods", report.head.verdict.safe_to_stop.clone())),
     );
     for (label, body) in lines.iter().filter(|(_, body)| !body.is_empty()) {
@@ -193,7 +210,7 @@ fn standby_leader(report: &Report) -> Option<&str> {
     Some(leader.pod.as_str())
 }
 
-fn describe_engine(report: &Report) -> String {
+fn describe_engine(report: &Report, is_alone: bool) -> String {
     let head = &report.head;
     let version = head
         .version
@@ -209,7 +226,7 @@ fn describe_engine(report: &Report) -> String {
             parts.extend(standby_leader(report).map(|pod| format!("standby leader {pod}")));
         }
         // All members are peers.
-        Known::Value(_) if is_peer_cluster(&report.rows) => {}
+        Known::Value(_) if is_alone || is_peer_cluster(&report.rows) => {}
         Known::Value(pods) => {
             let names: Vec<&str> = pods.iter().map(PodName::as_str).collect();
             let noun = if names.len() == 1 {
@@ -223,21 +240,25 @@ fn describe_engine(report: &Report) -> String {
         Known::Unknown(why) => parts.push(format!("roles unknown: {why}")),
     }
     parts.extend(head.cluster.clone());
-    parts.extend(head.timeline.map(|timeline| format!("timeline {timeline}")));
+    if !is_alone {
+        parts.extend(head.timeline.map(|timeline| format!("timeline {timeline}")));
+    }
     parts.join(", ")
 }
 
-fn commits(head: &Head) -> String {
+fn commits(head: &Head, layout: Layout) -> String {
     let Some(rule) = &head.sync else {
         return String::new();
     };
-    let replicas = phrase::count(rule.wanted, "replica");
-    let confirming = match &rule.confirming {
-        Known::Value(1) => "1 confirms".to_owned(),
-        Known::Value(some) => format!("{some} confirm"),
-        Known::Unknown(why) => format!("unknown how many confirm: {why}"),
+    let replicas = phrase::count(rule.wanted, "synchronous replica");
+    let available = match &rule.confirming {
+        Known::Value(number) => format!("{number} available"),
+        Known::Unknown(why) => format!("unknown how many are available: {why}"),
     };
-    format!("wait for {replicas}, {confirming} ({})", rule.setting)
+    match layout.width {
+        Width::Default => format!("wait for {replicas}; {available}"),
+        Width::Wide => format!("wait for {replicas}; {available} ({})", rule.setting),
+    }
 }
 
 fn storage(report: &Report) -> String {
@@ -274,18 +295,11 @@ fn storage(report: &Report) -> String {
         }
         (scaled, deleted) => format!("PVCs: {scaled} on scale-down, {deleted} on deletion"),
     };
-    let shared = claims.iter().any(|claim| {
-        let sizes = claim.file_system_bytes.zip(claim.size_bytes);
-        // A file system is slightly smaller than its PVC. A larger one is the node's disk.
-        sizes.is_some_and(|(file_system, size)| file_system > size.saturating_add(size / 10))
-    });
-    let measured = shared.then(|| "USED shows the node's disk usage".to_owned());
-    [Some(location), Some(retention), measured]
-        .into_iter()
-        .flatten()
-        .filter(|part| !part.is_empty())
-        .collect::<Vec<_>>()
-        .join("; ")
+    if location.is_empty() {
+        retention
+    } else {
+        format!("{location}; {retention}")
+    }
 }
 
 fn describe_network(report: &Report) -> String {

@@ -89,7 +89,7 @@ pub fn render(sets: &[Report], layout: Layout, screen: &Screen) -> String {
 /// Writes only the verdict and the table, for the end of a change.
 pub fn render_state(sets: &[Report], screen: &Screen) -> String {
     let (report, mut out) = (&*Report::of_database(sets), "\n".to_owned());
-    head::write_headline(&mut out, report, Omit::Nothing, screen);
+    head::write_headline(&mut out, report, Omit::Nothing, Layout::default(), screen);
     rows::write(
         &mut out,
         report,
@@ -104,14 +104,15 @@ fn draw(report: &Report, sets: &[Report], omit: Omit, layout: Layout, screen: &S
     let mut out = String::new();
     // During an outage or a change, nobody asks which pod is safe to stop.
     let is_calm = report.first_problem().is_none() && findings::running_change(report).is_none();
-    let has_footnotes = omit < if is_calm { Omit::Notes } else { Omit::Details };
+    let has_footnotes =
+        omit < if is_calm { Omit::Notes } else { Omit::Details } && !is_only_member(report, layout);
     let notes = if has_footnotes {
         Notes::of(report)
     } else {
         Notes::default()
     };
-    head::write_headline(&mut out, report, omit, screen);
-    head::write_details(&mut out, report, sets, omit, screen);
+    head::write_headline(&mut out, report, omit, layout, screen);
+    head::write_details(&mut out, report, sets, omit, layout, screen);
     if omit > Omit::Nothing {
         let body = "shortened to fit; -o wide shows everything";
         Paragraph {
@@ -138,4 +139,13 @@ fn draw(report: &Report, sets: &[Report], omit: Omit, layout: Layout, screen: &S
 /// Whether roles, lag and sessions can be read.
 fn knows_engine(report: &Report) -> bool {
     !engines::is_generic(&report.head.engine.engine)
+}
+
+/// Whether the screen leaves out all that compares members. Everybody knows that the only one
+/// cannot stop without downtime.
+fn is_only_member(report: &Report, layout: Layout) -> bool {
+    report.head.replicas == 1
+        && report.rows.len() == 1
+        && layout.width == Width::Default
+        && !layout.no_headers
 }

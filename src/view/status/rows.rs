@@ -1,7 +1,7 @@
 //! The status table: one row per ordinal.
 
 use super::notes::Notes;
-use super::{cells, knows_engine};
+use super::{cells, is_only_member, knows_engine};
 use crate::analyze::facts::{Row, RowClaim};
 use crate::analyze::report::Report;
 use crate::model::{Known, NodeName, Sessions, VolumeName};
@@ -43,6 +43,9 @@ pub(super) fn write(
         .filter(|_| !layout.no_headers);
     if !layout.no_headers {
         columns.retain(|column| column.rank == 0 || column.is_filled());
+    }
+    if is_only_member(report, layout) {
+        columns.retain(|column| column.title != "SAFE");
     }
     if layout.width == Width::Default && max_width.is_none() {
         columns.retain(|column| column.title != "PV");
@@ -140,7 +143,7 @@ impl<'a> ColumnBuilder<'a> {
             self.lag(),
             self.sessions(cells::sessions),
             self.claim(),
-            self.claim_column("USED", 8, cells::used),
+            self.claim_column(self.usage_title(), 8, cells::used),
             self.claim_column("SIZE", OPTIONAL_RANK, cells::size),
             self.node(),
             self.zone(),
@@ -169,7 +172,7 @@ impl<'a> ColumnBuilder<'a> {
             self.claim_column("RECLAIM", 1, |claim| {
                 cells::or_none(claim.reclaim_policy.as_deref())
             }),
-            self.claim_column("USED", 8, cells::used_in_bytes),
+            self.claim_column(self.usage_title(), 8, cells::used_in_bytes),
             self.claim_column("SIZE", OPTIONAL_RANK, cells::size),
             self.volume(),
             self.node(),
@@ -193,6 +196,16 @@ impl<'a> ColumnBuilder<'a> {
                 cells::ready(row, &self.notes.state_marker(row))
             }),
         ]
+    }
+
+    /// A file system is slightly smaller than its PVC. A larger one is the disk of the node.
+    fn usage_title(&self) -> &'static str {
+        let mut claims = self.report.rows.iter().flat_map(|row| &row.claims);
+        let is_shared = claims.any(|claim| {
+            let sizes = claim.file_system_bytes.zip(claim.size_bytes);
+            sizes.is_some_and(|(file_system, size)| file_system > size.saturating_add(size / 10))
+        });
+        if is_shared { "DISK" } else { "USED" }
     }
 
     fn safe(&self) -> Column {

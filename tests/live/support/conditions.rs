@@ -93,6 +93,11 @@ const EXEMPTIONS: &[Exemption] = &[
         because: "Helm installs a chart without values for labels and security contexts",
     },
     Exemption {
+        tests: "tutorial",
+        from: &[Condition::Restricted, Condition::Labels],
+        because: "the reader applies the manifests as they are",
+    },
+    Exemption {
         tests: "other-chart",
         from: &[Condition::Restricted],
         because: "`adopt --chown` runs as root",

@@ -59,7 +59,7 @@ const READS: [&str; 6] = [
 
 /// Answers the question of each plan in a line, which itself stays as it was printed.
 const CONFIRM: &str = r#"kubectl() {
-  if [ "$1" = stateful ] && [ "$2" != exec ] && [ "$2" != status ]; then
+  if [ "$1" = stateful ] && [ "$2" != exec ] && [ "$2" != status ] && [ "$2" != history ]; then
     verb=$2
     shift 2
     set -- stateful "$verb" --yes "$@"

@@ -1,5 +1,9 @@
 //! Screens and help on a terminal of 80x24.
 
+use kubectl_stateful::plan::Plan;
+use kubectl_stateful::view::plan::Detail;
+use kubectl_stateful::view::{self, Screen};
+
 use super::{ROOT, scenes, visible};
 use crate::scene::Scene;
 
@@ -55,31 +59,37 @@ fn the_status_of_three_members_with_at_most_one_trouble_fits() {
     assert!(screens.is_empty(), "{}", screens.join("\n"));
 }
 
+/// The scenes and the commands that have a single plan.
+const PLANS: [(&str, &str); 8] = [
+    ("postgres", "promote db-1"),
+    ("postgres", "migrate db-2"),
+    (
+        "postgres",
+        "migrate db-2 --helper-image docker.io/library/busybox:1",
+    ),
+    ("postgres", "rebuild db-2"),
+    ("postgres", "scale-down db --by 1"),
+    ("postgres", "debug db-2"),
+    ("two-statefulsets-of-a-chart", "promote db-read-0"),
+    ("dead-node", "failover db"),
+];
+
 #[test]
 #[ignore = "needs kubectl"]
-fn a_plan_fits_and_ends_with_data_and_clients() {
-    for (scene, command) in [
-        ("postgres", "promote db-1"),
-        ("postgres", "migrate db-2"),
-        (
-            "postgres",
-            "migrate db-2 --helper-image docker.io/library/busybox:1",
-        ),
-        ("postgres", "rebuild db-2"),
+fn a_plan_fits_and_ends_with_data_clients_and_undo() {
+    let sequences = [
         ("postgres", "restart db"),
-        ("postgres", "scale-down db --by 1"),
         ("postgres", "migrate db --storage-class fast --size 50Gi"),
-        ("two-statefulsets-of-a-chart", "promote db-read-0"),
-        ("dead-node", "failover db"),
-    ] {
+    ];
+    for (scene, command) in PLANS.into_iter().chain(sequences) {
         let screen = screen(
             &scenes::named(scene),
             &format!("{command} -n shop --dry-run"),
         );
-        let (plan, end) = screen.rsplit_once("\n\n").unwrap();
+        let (plan, end) = screen.rsplit_once("\n\n").expect(&screen);
         assert!(plan.contains("plan for"), "{screen}");
         assert!(
-            end.starts_with("  data ") && end.contains("\n  clients "),
+            end.starts_with("  data ") && end.contains("\n  clients ") && end.contains("\n  undo "),
             "{screen}"
         );
         // The question takes the row of "dry run", and one more; a name is typed on a third.
@@ -87,6 +97,30 @@ fn a_plan_fits_and_ends_with_data_and_clients() {
             rows(&screen) + usize::from(end.contains("  confirm ")) <= ROWS,
             "{screen}"
         );
+    }
+}
+
+#[test]
+#[ignore = "needs kubectl"]
+fn a_plan_fits_with_a_name_of_40_characters() {
+    const NAME: &str = "orders-of-europe-production-postgresql17";
+    let terminal = Screen {
+        width: Some(80),
+        height: Some(ROWS + 1),
+        ..Screen::PLAIN
+    };
+    for (scene, command) in PLANS {
+        let line = format!("kubectl-stateful {command} -n shop --dry-run -o json");
+        let mut json = scenes::named(scene).shell(&line).stdout;
+        for before in ["\"", " ", "/", "-"] {
+            json = json.replace(&format!("{before}db"), &format!("{before}{NAME}"));
+        }
+        let plan: Plan = serde_json::from_str(&json).expect(command);
+        let screen = view::plan::plan(&plan, Detail::Effect, &terminal);
+        let candidates = plan.new_primary().map_or(0, |_| 4);
+        let question = 1 + plan.confirmations.len().min(1);
+        assert!(screen.contains(NAME), "{screen}");
+        assert!(rows(&screen) + candidates + question <= ROWS, "{screen}");
     }
 }
 
@@ -119,6 +153,8 @@ fn every_command_is_in_the_overview_and_has_a_short_help() {
         assert!(overview.contains(&format!("\n  {name}  ")), "{name}");
         for (flag, limit) in [("-h", 50), ("--help", 100)] {
             let help = screen(&scene, &format!("{name} {flag}"));
+            let too_wide = help.lines().find(|line| line.chars().count() > 80);
+            assert_eq!(too_wide, None, "{name} {flag}");
             assert!(
                 rows(&help) <= limit && help.contains("Usage: "),
                 "{}\n{help}",

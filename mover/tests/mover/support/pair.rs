@@ -64,7 +64,11 @@ impl Mover {
     pub(crate) fn start(word: &str, request: &impl serde::Serialize, user: Option<&User>) -> Self {
         let mut command = match user {
             Some(user) => Command::new(&user.program),
-            None => Command::new(env!("CARGO_BIN_EXE_stateful-mover")),
+            // `tests/platforms` passes the mover of another architecture.
+            None => Command::new(
+                std::env::var("MOVER_UNDER_TEST")
+                    .unwrap_or_else(|_| env!("CARGO_BIN_EXE_stateful-mover").to_owned()),
+            ),
         };
         if let Some(user) = user {
             command.uid(user.id).gid(user.id);

@@ -154,7 +154,42 @@ impl Server<'_> {
                 .evidence(format!("{} is {number}", identifier(counter))),
             ),
             Observation::UnreachableWorker(worker) => Some(self.unreachable(worker)),
+            Observation::MissingDatabase { name, owner } => {
+                Some(self.missing_database(name, owner))
+            }
+            Observation::ProtectedMode(refusals) => Some(self.protected(refusals)),
         }
+    }
+
+    fn missing_database(&self, name: &str, owner: &str) -> Finding {
+        let predicate = format!("lacks database {}, which its pod names", identifier(name));
+        let finding = Finding::new(
+            Severity::Warning,
+            Code::MemberNotServing,
+            self.pod,
+            predicate,
+        );
+        let mut finding = finding
+            .why("the image creates it only on an empty volume")
+            .option("if the data is in another database, correct the name", None);
+        if is_plain(name) && is_plain(owner) {
+            let creation = self.cure(Trouble::MissingDatabase { name, owner });
+            finding.options.extend(creation);
+        }
+        finding
+    }
+
+    fn protected(&self, refusals: u64) -> Finding {
+        let predicate = "refuses all other pods in protected mode";
+        let mut finding = Finding::new(
+            Severity::Critical,
+            Code::MemberNotServing,
+            self.pod,
+            predicate,
+        )
+        .evidence(format!("{} rejected", count(refusals, "connection")));
+        finding.options.extend(self.cure(Trouble::ProtectedMode));
+        finding
     }
 
     fn locks(&self, waiting: u32, seconds: u32, blocker: Option<Blocker<'_>>) -> Option<Finding> {

@@ -5,7 +5,7 @@ use jiff::SignedDuration;
 
 use crate::analyze::WorkingServer;
 use crate::analyze::facts::context::{DatabaseContext, SetContext};
-use crate::analyze::findings::log::repeated_error;
+use crate::analyze::findings::log::{ServerState, repeated_error};
 use crate::engines;
 use crate::model::{Code, Excerpt, Finding, Known, Role, Severity, Topology};
 use crate::phrase::duration;
@@ -57,8 +57,13 @@ pub(crate) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut
             continue;
         };
         let member = topology.member(&pod.name());
-        let is_replica = member.is_some_and(|one| one.role == Known::Value(Role::Replica));
-        let Some(error) = repeated_error(log, is_replica) else {
+        let sessions = member.and_then(|one| one.sessions.value());
+        let server = ServerState {
+            is_replica: member.is_some_and(|one| one.role == Known::Value(Role::Replica)),
+            has_clients: sessions.is_none_or(|sessions| sessions.total() > 0),
+            address: pod.ip.as_deref().unwrap_or_default(),
+        };
+        let Some(error) = repeated_error(log, server) else {
             continue;
         };
 
@@ -66,7 +71,7 @@ pub(crate) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut
         let predicate = "keeps logging an error";
         let mut finding = Finding::new(Severity::Warning, Code::ErrorsRepeat, pod, predicate)
             .evidence(format!(
-                "{} times within {}",
+                "{} times in the last {}",
                 error.count,
                 duration(seconds)
             ));

@@ -9,7 +9,7 @@ pub(crate) fn find(database: &DatabaseContext<'_>) -> Option<Finding> {
     let confirmation = Command::confirm_database(&sets)?;
     let names: Vec<_> = sets.iter().map(|set| set.name()).collect();
     let message = format!(
-        "only their members report that StatefulSets {} are one database",
+        "StatefulSets {} replicate, but are not declared as one database",
         list(&names)
     );
     let subject = database.first().workload.database_subject();

@@ -3,7 +3,7 @@
 use crate::analyze::facts::context::SetContext;
 use crate::analyze::facts::leadership::is_disconnected;
 use crate::analyze::facts::rows;
-use crate::model::{Code, Finding, Resource, Severity, Subject, Topology, Verb};
+use crate::model::{Code, Finding, Resource, Service, Severity, Subject, Topology, Verb};
 
 pub(crate) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut Vec<Finding>) {
     if !context.index.has_read(Resource::Services) {
@@ -13,6 +13,12 @@ pub(crate) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut
     let finding = |severity, code, predicate: &str| {
         Finding::new(severity, code, Subject::Service(name.to_owned()), predicate)
     };
+    // An only member has no peer that would need its name.
+    let is_alone = context.workload.replicas <= 1 && topology.members.len() <= 1;
+    let has_names = context.service.is_some_and(Service::is_headless);
+    if is_alone && !has_names && !uses_missing_name(context, topology) {
+        return;
+    }
     if name.is_empty() {
         findings.push(
             Finding::new(

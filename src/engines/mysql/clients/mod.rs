@@ -43,11 +43,13 @@ fn cure(trouble: Trouble<'_>) -> Option<Cure> {
             ),
         }),
         Trouble::Lock { session } => Some(Cure {
-            action: "if it holds the lock, and its transaction may be rolled back, end that session",
+            action: "if it holds the lock, and may be rolled back, end that session",
             program: format!("mysql -e 'KILL {session}'"),
         }),
         Trouble::NoMemory { .. }
         | Trouble::NoPlaceForReplicas
+        | Trouble::MissingDatabase { .. }
+        | Trouble::ProtectedMode
         | Trouble::SaveFailed
         | Trouble::RewriteFailed
         | Trouble::Wraparound

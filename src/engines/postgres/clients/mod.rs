@@ -72,6 +72,10 @@ fn cure(trouble: Trouble<'_>) -> Option<Cure> {
                      meanwhile",
             program: REFRESH_COLLATION.to_owned(),
         },
+        Trouble::MissingDatabase { name, owner } => Cure {
+            action: "if it is to be a new, empty database, create it",
+            program: command("createdb --owner {} {}", &[&owner, &name]),
+        },
         Trouble::Lock { session } => Cure {
             action: "if its transaction may be rolled back, end that session",
             program: format!("psql -c 'SELECT pg_terminate_backend({session})'"),
@@ -79,6 +83,7 @@ fn cure(trouble: Trouble<'_>) -> Option<Cure> {
         Trouble::NoMemory { .. }
         | Trouble::SaveFailed
         | Trouble::RewriteFailed
+        | Trouble::ProtectedMode
         | Trouble::NoPlaceForReplicas => return None,
     })
 }

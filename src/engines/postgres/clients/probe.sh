@@ -1,16 +1,20 @@
 # Prints what keeps the clients of a primary from working.
-client_database=$(env_or_file POSTGRES_DB POSTGRES_DATABASE POSTGRESQL_DATABASE)
-client_database=${client_database:-$admin}
+named_database=$(env_or_file POSTGRES_DB POSTGRES_DATABASE POSTGRESQL_DATABASE)
+client_database=${named_database:-$admin}
 # Each statement may fail alone: versions of collations need PostgreSQL 15, and accounts a superuser.
 # No account is listed if a failed login could lock it, in credcheck or in a directory service.
 query() {
-  login_psql -F ' ' -v "admin=$admin" -v "application=$application" -v "database=$client_database" 2>/dev/null <<'SQL'
+  login_psql -F ' ' -v "admin=$admin" -v "application=$application" -v "database=$client_database" -v "named=$named_database" 2>/dev/null <<'SQL'
 SELECT 'transaction-age', max(age(datfrozenxid)) FROM pg_database;
 SELECT 'collation', regexp_replace(datname, '\s', '?', 'g'), datcollversion, coalesce(actual, 'none')
   FROM pg_database, pg_database_collation_actual_version(oid) AS actual
   WHERE datallowconn AND datcollversion <> coalesce(actual, '') ORDER BY oid DESC;
 SELECT 'read-only default_transaction_read_only', datname FROM pg_db_role_setting JOIN pg_database ON oid = setdatabase, unnest(setconfig) AS setting
   WHERE setrole = 0 AND datname = :'database' AND setting ~* '^default_transaction_read_only=(on|t|y|1)';
+-- The images create it only together with the data directory.
+SELECT 'missing-database', :'named', coalesce((SELECT rolname FROM pg_roles WHERE rolname = :'application'), current_user)
+  WHERE :'named' <> '' AND NOT EXISTS (SELECT FROM pg_database WHERE datname = :'named')
+  AND NOT EXISTS (SELECT FROM pg_stat_activity WHERE host(client_addr) NOT IN ('127.0.0.1', '::1') AND backend_type = 'client backend');
 SELECT 'errors checksum_failures', sum(checksum_failures) FROM pg_stat_database
   HAVING max(checksum_last_failure) > now() - interval '1 day';
 -- Advisory locks elect leaders, and a concurrent index build waits for a virtual transaction ID: both may last.

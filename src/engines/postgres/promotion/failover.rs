@@ -285,7 +285,7 @@ impl Failover<'_> {
 
         let loss = self.data_loss();
         let mut notes = vec![
-            "unlogged tables are emptied; outside slots cannot be read, and may be lost".into(),
+            "unlogged tables are emptied; slots of backups and subscribers may be lost".into(),
         ];
         if self.blocks_commits() {
             notes.push(text!(

@@ -47,6 +47,11 @@ fn cure(trouble: Trouble<'_>) -> Option<Cure> {
             action: "for now, disconnect the clients; they must reconnect",
             program: "redis-cli CLIENT KILL TYPE normal".to_owned(),
         }),
+        Trouble::ProtectedMode => Some(Cure {
+            action: "give it a password; or, if every pod that reaches it may use it, end that \
+                     mode, and then in its configuration, too",
+            program: "redis-cli CONFIG SET protected-mode no".to_owned(),
+        }),
         Trouble::SaveFailed => Some(Cure {
             action: "once the disk works, save again, which ends MISCONF",
             program: "redis-cli BGSAVE".to_owned(),
@@ -59,6 +64,7 @@ fn cure(trouble: Trouble<'_>) -> Option<Cure> {
         | Trouble::Wraparound
         | Trouble::Collation
         | Trouble::Lock { .. }
+        | Trouble::MissingDatabase { .. }
         | Trouble::NoPlaceForReplicas => None,
     }
 }

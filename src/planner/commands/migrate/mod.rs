@@ -401,7 +401,6 @@ fn eviction_notes(
     });
     let mut notes: Vec<Text> = deleted
         .into_iter()
-        .chain(situation.restart_note())
         .chain(of_engine)
         .chain(crate::planner::parts::stop::redundancy_note(
             situation, pod_name, None,

@@ -26,6 +26,7 @@ pub(super) fn check(
         // This one chooses the method.
         failover: _,
         // These describe the circumstances of the request.
+        rejoining: _,
         last_promoted: _,
         last_fencing: _,
         fenced_for_reading: _,
@@ -70,6 +71,7 @@ pub(super) fn check_nothing_to_do(
         failover: _,
         overrides: _,
         // These describe the circumstances of the request.
+        rejoining: _,
         last_promoted: _,
         last_fencing: _,
         fenced_for_reading: _,

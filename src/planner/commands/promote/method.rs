@@ -65,6 +65,11 @@ pub fn choose_method<'a>(
     requested: Option<&PodName>,
     request: &Promote,
 ) -> Result<Choice<'a>, Refusal> {
+    if let Some(member) = &request.rejoining {
+        let repair = Repair::for_rejoin(situation, member, request)?;
+        return Ok(Choice::Method(Method::Repair(Box::new(repair))));
+    }
+
     let is_failover = request.failover.is_some();
     // Restarts can erase all traces of a replication that was set up by hand, so the user may still
     // end that split brain.

@@ -48,6 +48,8 @@ use crate::planner::{Refusal, Situation};
 pub struct Promote {
     /// The expected primary (`--expected-primary`).
     pub expected: Option<PodName>,
+    /// The fenced member that must return as a replica, while the primary stays.
+    pub rejoining: Option<PodName>,
     /// The member that the latest run has promoted, according to the journals.
     pub last_promoted: Option<PodName>,
     /// For each member, the latest run that has fenced it, according to the journals.

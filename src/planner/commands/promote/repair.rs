@@ -6,6 +6,8 @@
 
 use std::cmp::Reverse;
 
+use itertools::Itertools;
+
 use super::checks::check_roles_known;
 use super::phases::{Promoted, rely_on_source, rolling_back};
 use super::{Planning, Promote, fence, loss, volumes};
@@ -86,6 +88,41 @@ impl Repair {
         Ok(best.map(|(_, repair)| repair))
     }
 
+    /// Finds the repair in which a fenced member returns as a replica of the primary.
+    ///
+    /// # Errors
+    /// If the member is not fenced or cannot start, or unless there is exactly one primary.
+    pub(super) fn for_rejoin(
+        situation: &Situation<'_>,
+        member: &PodName,
+        request: &Promote,
+    ) -> Result<Self, Refusal> {
+        let refused = |objection| Refusal {
+            operation: format!("{}, rebuild {member} in place", situation.display()),
+            objections: vec![objection],
+        };
+        let Ok(primary) = situation.topology.primaries().exactly_one() else {
+            let status = situation.command("status", "");
+            return Err(refused(
+                Rule::Fence
+                    .permanent("no member is known to be the only primary")
+                    .fix(text!("{} shows what to do", status)),
+            ));
+        };
+        let repair = Self::with_primary(situation, &primary.pod, request)?;
+        repair.filter(|one| one.rejoining.is_some()).ok_or_else(|| {
+            let rebuild = kubectl(
+                "stateful rebuild {} -n {}",
+                &[member, situation.namespace()],
+            );
+            refused(
+                Rule::Fence
+                    .permanent(format!("{member} is no fenced member that can start"))
+                    .fix(text!("give it a new volume: {}", rebuild)),
+            )
+        })
+    }
+
     fn with_primary(
         situation: &Situation<'_>,
         to: &PodName,
@@ -103,7 +140,9 @@ impl Repair {
         let mut still_fenced = Vec::new();
         if is_primary {
             for fenced in fence::fenced_members(situation) {
-                if rejoining.is_none() && fence::can_start(situation, &fenced).is_ok() {
+                let is_wanted = (request.rejoining.iter()).all(|one| *one == fenced.pod);
+                if is_wanted && rejoining.is_none() && fence::can_start(situation, &fenced).is_ok()
+                {
                     rejoining = Some(fenced);
                 } else {
                     still_fenced.push(fenced);

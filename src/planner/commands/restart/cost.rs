@@ -28,19 +28,19 @@ pub fn cost_of_actions<'p>(
     let (mut summary, irreversible) = match kind {
         _ if actions.contains(&Action::Expand) => (
             Summary::promising("stays on its volumes"),
-            "volumes cannot shrink again",
+            "not possible: volumes cannot shrink",
         ),
         _ if !has_restart(actions) => return None,
         RestartKind::Migration => (
             Summary::promising("is copied while its member runs; no volume is deleted"),
-            "after a restart; only another migration goes back",
+            "not after a restart; only another migration goes back",
         ),
         RestartKind::Rollout | RestartKind::Canary => (
             data_after_restart(situation),
-            "of a restart; --to-revision restores the template, not the data",
+            "not of a restart; --to-revision restores the template, not the data",
         ),
         RestartKind::Member | RestartKind::Database | RestartKind::Expansion => {
-            (data_after_restart(situation), "of a restart")
+            (data_after_restart(situation), "not of a restart")
         }
     };
 

@@ -92,8 +92,8 @@ fn manifest_note(service: &Service, primary: &PodName) -> Text {
     )
 }
 
-/// The notes on the Services of a chart in which this program has selected the only remaining member
-/// by its name. With one pod that is needless, and it fails the next upgrade.
+/// The notes on the Services of a chart in which this program has selected the only remaining
+/// member by its name. With one pod that is needless, and it fails the next upgrade.
 pub(crate) fn release_notes(situation: &Situation<'_>, only: &PodName) -> Vec<Text> {
     let is_pinned = |service: &&Service| {
         gitops::helm_release(service).is_some()
