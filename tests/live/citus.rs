@@ -171,6 +171,37 @@ fn the_coordinator_follows_the_promotion_of_a_worker() {
     proves("and after a failover too");
 }
 
+/// The coordinator knows its worker by the address of a pod, and has missed that the pod was
+/// replaced. The labels are those of Patroni.
+#[test]
+fn the_coordinator_gets_the_new_address_of_a_worker() {
+    if !load_supplied_image("CITUS_IMAGE", IMAGE) {
+        return;
+    }
+    let namespace = &Namespace::new("citus-address");
+    for (group, name) in ["citus", "worker"].into_iter().enumerate() {
+        let labels = format!(
+            "    metadata: {{labels: {{cluster-name: shop, citus-group: '{group}', role: primary, "
+        );
+        let manifest = workload("citus")
+            .replace("replicas: 4", "replicas: 1")
+            .replace(": citus", &format!(": {name}"))
+            .replace("    metadata: {labels: {", &labels);
+        namespace.start(&manifest, name, 1);
+    }
+    distribute(namespace, &["worker-0.worker"]);
+    let address = namespace.field("pod/worker-0", "{.status.podIP}");
+    let update = format!(
+        "SELECT citus_update_node(nodeid, '{address}', 5432) FROM pg_dist_node WHERE groupid = 1"
+    );
+    sql(namespace, "citus-0", &update);
+    namespace.stateful(&["status", "citus", "--check"]).ok();
+
+    namespace.recreate(&["worker-0"]);
+    namespace.type_line(&namespace.printed_cure("citus", "no response from worker 1"));
+    assert_writes(namespace, "citus-0");
+}
+
 /// Patroni itself updates `pg_dist_node`. Each group is a StatefulSet, and a database of its own
 /// although they share a Service.
 #[test]

@@ -36,6 +36,10 @@ pub(crate) fn working_servers(
     let mut servers = Vec::new();
     for set in &database.sets {
         for pod in set.pods().filter(|pod| topology.has_role(&pod.name())) {
+            // Sentinels log what happens to the servers that they watch.
+            if topology.is_peer_cluster() && engines::runs_sentinel(pod) {
+                continue;
+            }
             if let Some(container) = engines::container(engine, set.workload, pod, None)
                 && since < now
             {
