@@ -11,7 +11,7 @@ mod tests;
 
 use proposal::Proposals;
 
-use crate::analyze::diff::{ObjectKind, SetDiff};
+use crate::analyze::diff::{self, ObjectKind, SetDiff};
 use crate::analyze::report::{MergedFinding, Report};
 use crate::analyze::{Criteria, analyze};
 use crate::model::{
@@ -108,12 +108,8 @@ pub fn check_commands(
 
 /// Checks the commands that `diff` suggests for the time before an upgrade. The others are for a
 /// state that no snapshot has.
-pub fn check_predictions(
-    snapshot: &Snapshot,
-    criteria: &Criteria,
-    container: Option<&str>,
-    diffs: &mut [SetDiff],
-) {
+pub fn check_predictions(input: &diff::Input<'_>, container: Option<&str>, diffs: &mut [SetDiff]) {
+    let (snapshot, criteria) = (input.snapshot, input.criteria);
     for diff in diffs {
         let mut sets = snapshot.workloads.iter();
         let Some(set) =
@@ -128,11 +124,16 @@ pub fn check_predictions(
             set: &set.meta.uid,
         };
         for option in diff.findings.iter_mut().flat_map(|one| &mut one.options) {
-            let calls = option.command.as_ref().map(|command| &command.calls[..]);
-            if let Some([Call::Plugin(_, request)]) = calls
-                && !matches!(request, Request::Adopt { .. } | Request::Rollout { .. })
-                && let Verdict::Withheld(why) = proposals.plan(request)
-            {
+            let Some(command) = &option.command else {
+                continue;
+            };
+            let verdict = match &command.calls[..] {
+                [Call::Plugin(_, Request::Adopt { .. } | Request::Rollout { .. })] => continue,
+                [Call::Plugin(_, request)] => proposals.plan(request),
+                _ if *command == input.recreation(set) => proposals.plan_recreation(input, set),
+                _ => continue,
+            };
+            if let Verdict::Withheld(why) = verdict {
                 *option = option.clone().withheld(&why);
             }
         }

@@ -1,18 +1,19 @@
 //! Plans the commands of this program, so that none is shown that would be refused.
 
 use super::Verdict;
-use crate::analyze::Criteria;
 use crate::analyze::facts::Safe;
 use crate::analyze::report::Report;
+use crate::analyze::{Criteria, diff};
 use crate::engine::AcceptedLoss;
 use crate::engines;
 use crate::model::{
     Code, Command, Finding, Gap, Objection, ObjectionKind, Overrides, PodName, Request, Rule,
-    Severity, Snapshot, Subject, Uid, WorkloadName,
+    Severity, Snapshot, Subject, Uid, Workload, WorkloadName,
 };
 use crate::phrase::text;
 use crate::plan::{Plan, RestartKind, Revert, RunId, StorageChange, VolumeChange};
 use crate::planner::debug::DebugRequest;
+use crate::planner::recreate::{self, Recreate, Selections};
 use crate::planner::{
     self, Candidate, Choice, Cleanup, Method, Migrate, Promote, Refusal, Restart, ScaleDown,
     ScaleUp, Situation, Strategy,
@@ -93,6 +94,26 @@ pub(super) fn note_forbidden_failover(
     report.findings.insert(after_causes, note.into());
 }
 
+fn judge(command: &str, objections: &[Objection]) -> Verdict {
+    match (
+        objections.iter().find(|one| !one.can_be_overridden()),
+        objections.first(),
+    ) {
+        (Some(Objection { reason, fix, .. }), _) => {
+            let fix = fix
+                .as_ref()
+                .map(|fix| text!("; {}", fix))
+                .unwrap_or_default();
+            Verdict::Withheld(text!("`{command}` refuses that now: {reason}{}", fix))
+        }
+        (None, Some(first)) => Verdict::Withheld(text!(
+            "`{command}` refuses that without an override: {}",
+            first.reason
+        )),
+        (None, None) => Verdict::Safe,
+    }
+}
+
 /// Plans commands for one StatefulSet of a snapshot.
 pub(super) struct Proposals<'a> {
     pub(super) snapshot: &'a Snapshot,
@@ -105,30 +126,36 @@ impl Proposals<'_> {
     /// Plans a proposal. An override is the user's decision after reading the refusal, so none is
     /// suggested.
     pub(super) fn plan(&self, proposal: &Request) -> Verdict {
-        let Some(objections) = self.objections(proposal) else {
-            return Verdict::Needless;
+        match self.objections(proposal) {
+            Some(objections) => judge(proposal.name(), &objections),
+            None => Verdict::Needless,
+        }
+    }
+
+    /// Plans a recreation, apart from the other controllers and selectors of the namespace.
+    pub(super) fn plan_recreation(&self, input: &diff::Input<'_>, set: &Workload) -> Verdict {
+        let key = (set.meta.namespace.clone(), set.meta.name.clone());
+        let (Some(situation), Some(old_spec), Some((new, new_spec)), false) = (
+            self.situation(self.set),
+            input.specs.get(&key),
+            input.manifests.set(&set.meta.name),
+            input.is_report,
+        ) else {
+            return Verdict::Safe;
         };
-        match (
-            objections.iter().find(|one| !one.can_be_overridden()),
-            objections.first(),
-        ) {
-            (Some(Objection { reason, fix, .. }), _) => {
-                let fix = fix
-                    .as_ref()
-                    .map(|fix| text!("; {}", fix))
-                    .unwrap_or_default();
-                Verdict::Withheld(text!(
-                    "`{}` refuses that now: {reason}{}",
-                    proposal.name(),
-                    fix
-                ))
-            }
-            (None, Some(first)) => Verdict::Withheld(text!(
-                "`{}` refuses that without an override: {}",
-                proposal.name(),
-                first.reason
-            )),
-            (None, None) => Verdict::Safe,
+        let request = Recreate {
+            manifests: input.manifests,
+            old_spec,
+            new,
+            new_spec,
+            namespace: &Selections::default(),
+            competitors: &[],
+            overrides: &Overrides::default(),
+            unverified: false,
+        };
+        match recreate::decide(&situation, &request) {
+            Ok(_) => Verdict::Safe,
+            Err(refusal) => judge("recreate", &refusal.objections),
         }
     }
 

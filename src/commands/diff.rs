@@ -105,9 +105,8 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         .await?
     };
 
-    let mut diffs = compared.diffs(&args.manifests, criteria);
     let container = args.probes.engine.container.as_deref();
-    advise::check_predictions(&compared.snapshot, criteria, container, &mut diffs);
+    let diffs = compared.diffs(&args.manifests, criteria, container);
     print(&diffs, args.output, context)?;
     explain_gaps(&compared, &diffs, context);
     if !diff::is_safe(&diffs) {
@@ -156,15 +155,23 @@ impl Compared {
         })
     }
 
-    pub(super) fn diffs(&self, source: &ManifestArgs, criteria: &Criteria) -> Vec<SetDiff> {
-        diff::diff(&Input {
+    pub(super) fn diffs(
+        &self,
+        source: &ManifestArgs,
+        criteria: &Criteria,
+        container: Option<&str>,
+    ) -> Vec<SetDiff> {
+        let input = &Input {
             manifests: &self.manifests,
             snapshot: &self.snapshot,
             specs: &self.specs,
             is_report: self.is_report,
             source: &source.flags(),
             criteria,
-        })
+        };
+        let mut diffs = diff::diff(input);
+        advise::check_predictions(input, container, &mut diffs);
+        diffs
     }
 }
 

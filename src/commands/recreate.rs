@@ -245,7 +245,11 @@ impl Job<'_> {
             &engine.read_request(self.namespace, Probing::Within(engine.timeout_for_change()));
         let (namespace, manifests) = (self.namespace.clone(), self.manifests.clone());
         let compared = Compared::read(cluster, request, namespace, manifests, context).await?;
-        let mut diffs = compared.diffs(&self.args.manifests, self.criteria);
+        let mut diffs = compared.diffs(
+            &self.args.manifests,
+            self.criteria,
+            engine.container.as_deref(),
+        );
         for diff in &mut diffs {
             diff.findings
                 .retain(|one| one.severity == Severity::Critical);

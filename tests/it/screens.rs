@@ -390,7 +390,7 @@ fn twelve_ordinals_stay_in_order() {
       sessions  16 open, 3 active
       rollout   revision 6d5f8b7c9 complete; pdb/db allows 1 disruption
 
-    POD    READY  ROLE     LAG      SESSIONS  PVC         DISK  NODE    SAFE
+    POD    READY  ROLE     LAG      SESSIONS  PVC         USED  NODE    SAFE
     db-0   yes    primary  -        12 (3)    data-db-0   12%   node-1  no (1)
     db-1   yes    replica  0B 0s    4 (0)     data-db-1   12%   node-2  yes
     db-2   yes    replica  18Mi 4s  0 (0)     data-db-2   12%   node-3  yes

@@ -399,11 +399,11 @@ fn status_leads_back_if_the_node_of_the_candidate_fails_after_its_promotion() {
                 .contains(&format!("node/{} is down", node.name)),
         "{stopped:?}"
     );
-    let (undo, _) = db.type_command(&db.suggested("--volume old"));
-    assert_eq!(undo.code, 0, "{undo:?}");
     assert_eq!(volume_of(&db, 0), own);
     db.until_written(1);
-    db.rebuild_as_printed(&undo.stderr);
+    let (rebuild, _) = db.type_command(&db.suggested("rebuild db-1"));
+    assert_eq!(rebuild.code, 0, "{rebuild:?}");
+    db.run("cleanup SET");
     drop(dead);
     assert_settled(&db, "the way back from a dead node");
 }

@@ -144,7 +144,7 @@ fn road(engine: Engine, class: &str, loss: Loss) {
     std::thread::sleep(Duration::from_secs(3));
     db.namespace.until_unscheduled(&first);
     let (rejoin, _) = db.type_command(
-        &db.printed(&failover.stderr, "--to")
+        &db.printed(&failover.stderr, "--in-place")
             .expect("a way to rejoin"),
     );
     rebuild_if_printed(&db, &rejoin);
@@ -340,8 +340,10 @@ fn replaced_by_hand(engine: Engine, promote: &str) {
 
     drop(dead);
     db.namespace.until_unscheduled(&db.pod(0));
-    let (rejoin, _) =
-        db.type_command(&db.printed(&fenced.stderr, "--to").expect("a way to rejoin"));
+    let (rejoin, _) = db.type_command(
+        &db.printed(&fenced.stderr, "--in-place")
+            .expect("a way to rejoin"),
+    );
     rebuild_if_printed(&db, &rejoin);
     assert_mended(
         &db,
@@ -437,7 +439,7 @@ fn a_member_is_rebuilt_if_its_node_fails_again_during_the_rejoin() {
     drop(dead);
     db.namespace.until_unscheduled("redis-0");
     let rejoin = db
-        .printed(&failover.stderr, "--to")
+        .printed(&failover.stderr, "--in-place")
         .expect("a way to rejoin");
     let mut dead = None;
     let output = db.interrupt(&rejoin, "-INT", |step| {

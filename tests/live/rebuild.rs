@@ -431,14 +431,12 @@ fn redis_is_scaled_up_on_a_new_volume() {
 
 /// The template of the new member names the first one as its source, which is a replica by then.
 fn is_scaled_up(engine: Engine) {
-    let set = engine.set;
     let db = Database::start(engine, "up");
     db.run("promote SET --to 1");
     db.run("scale-down SET --replicas 2");
-    db.namespace.refuses(
-        &["scale-up", set, "--replicas", "3"],
-        &["pass --delete-pvcs: new volumes get the role of a replica"],
-    );
+    db.run("scale-up SET --replicas 3");
+    db.assert_healthy("a member is added on its old volume");
+    db.run("scale-down SET --replicas 2");
     db.run("scale-up SET --replicas 3 --delete-pvcs");
     db.assert_healthy("a member is added on a new volume");
 }

@@ -160,7 +160,7 @@ fn interrupted_switchovers_of_mariadb_have_a_way_out() {
     let db = Database::start(MARIADB, "switch");
     db.kill_at(
         "promote maria --to 1",
-        "make maria-0 replicate from maria-1: done",
+        "make maria-0 replicate from maria-1",
     );
     db.kubectl("delete pod maria-0");
     db.run("undo maria");

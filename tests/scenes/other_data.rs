@@ -250,3 +250,21 @@ fn masters_that_have_replicated_or_share_their_files_are_not_independent() {
     add_old_claim(&shared, "files");
     assert!(codes(&shared.status("db")).contains(&"data-directory-shared"));
 }
+
+#[test]
+fn every_command_answers_the_name_of_a_database_in_a_deployment() {
+    let scene = with_deployment();
+    let name = listed_deployment(&scene)["name"]
+        .as_str()
+        .unwrap()
+        .to_owned();
+    for command in [
+        "restart", "migrate", "promote", "exec", "debug", "rebuild", "cleanup",
+    ] {
+        let output = scene.run(&[command, &name]);
+        assert!(
+            output.contains("From a Deployment to a StatefulSet"),
+            "{command}: {output:?}"
+        );
+    }
+}

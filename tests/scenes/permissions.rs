@@ -135,6 +135,7 @@ const STATUS: [&str; 2] = ["status", "status-cluster"];
 #[test]
 fn status_and_snapshot_need_exactly_the_documented_roles() {
     let scene = postgres();
+    scene.run(&["status", "db"]).expect_exit(0);
     // Events are only read if something is missing.
     scene.cluster(|cluster| cluster.delete_pod_permanently("db", 2));
     // Deployments are only read if a PVC has no member.
@@ -142,15 +143,13 @@ fn status_and_snapshot_need_exactly_the_documented_roles() {
     // Logs are only read if a container crashes.
     let waiting = json!({"waiting": {"reason": "CrashLoopBackOff"}});
     let crashed = json!({"name": "postgres", "restartCount": 1, "state": waiting});
-    // Revisions are only read if the StatefulSet has also changed.
     scene.patch(
-        "statefulsets/db",
-        json!({"spec": {"revisionHistoryLimit": 5}}),
-    );
-    scene.patch(
-        "pods/db-1",
+        "pods/db-0",
         json!({"status": {"containerStatuses": [crashed]}}),
     );
+    // Revisions are only read if a member has never worked with its own.
+    crate::restart::change_image(&scene, "db", "docker.io/library/postgres:17.99", "two");
+    crate::restart::fail_to_pull(&scene, "db-1");
     scene.run(&["status", "db"]).expect_exit(0);
     scene.run(&["report", "db"]).expect_exit(0);
     generate_both("status", &[], &(&scene.permissions() - &only_reviewed()));

@@ -510,3 +510,25 @@ fn a_quota_must_have_room_for_all_pvcs_of_a_renamed_template() {
         assert!(refused.contains(&shortage), "{refused:?}");
     }
 }
+
+#[test]
+fn diff_prints_no_recreation_that_would_be_refused() {
+    let scene = before_upgrade();
+    let manifest = relabelled();
+    let printed = || run_with(&scene, &manifest, &["diff"]).expect_exit(8);
+    assert!(printed().contains("kubectl stateful recreate"));
+
+    change_image(&scene, "db", "docker.io/library/postgres:17.99", "two");
+    let output = printed();
+    assert!(
+        output.contains("`recreate` refuses that") && !output.contains("stateful recreate"),
+        "{output:?}"
+    );
+}
+
+#[test]
+fn diff_fails_if_it_has_compared_nothing() {
+    let other = changed(&[("name: db", "name: other"), ("app: db", "app: other")]);
+    let output = run_with(&before_upgrade(), &other, &["diff"]).expect_exit(8);
+    assert!(output.contains("nothing was compared"), "{output:?}");
+}

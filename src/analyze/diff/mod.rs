@@ -45,6 +45,19 @@ pub struct Input<'a> {
     pub criteria: &'a Criteria,
 }
 
+impl Input<'_> {
+    /// The command that gives a StatefulSet the immutable fields of the manifests.
+    pub fn recreation(&self, set: &Workload) -> Command {
+        let arguments = format!(
+            "{} {} {}",
+            command("stateful recreate {}", &[&set.meta.name]),
+            self.source,
+            command("-n {}", &[&set.meta.namespace])
+        );
+        Call::Line(CommandLine::new(arguments)).into()
+    }
+}
+
 /// The kinds of objects that have a [`SetDiff`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, strum::Display)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -356,15 +369,6 @@ impl<'a> Running<'a> {
     }
 
     fn recreate(&self) -> Command {
-        let Meta {
-            name, namespace, ..
-        } = &self.old.meta;
-        let arguments = format!(
-            "{} {} {}",
-            command("stateful recreate {}", &[name]),
-            self.input.source,
-            command("-n {}", &[namespace])
-        );
-        Call::Line(CommandLine::new(arguments)).into()
+        self.input.recreation(self.old)
     }
 }

@@ -188,14 +188,14 @@ pub(super) fn attribute(log: &str) -> Vec<(Author, &str)> {
 
 /// Whether a line may report a failure of the server, and not one of an application, such as a
 /// duplicate key. That proves no author.
-pub(super) fn may_be_own_failure(author: Author, line: &str, is_replica: bool) -> bool {
+pub(super) fn may_be_own_failure(author: Author, line: &str, may_get_writes: bool) -> bool {
     let Some((_, message)) = postgres_line(line) else {
         return author != Author::Client;
     };
     author == Author::Server
         || begins_with_any(message, POSTGRES_OPENINGS)
         || begins_with_any(message, POSTGRES_SESSION_FAILURES)
-        || is_replica && message.ends_with("in a read-only transaction")
+        || may_get_writes && message.ends_with("in a read-only transaction")
 }
 
 fn begins_with_any(text: &str, openings: &[&str]) -> bool {

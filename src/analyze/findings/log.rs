@@ -268,7 +268,8 @@ pub(super) struct RepeatedError {
 /// The state of a server that decides which errors of its clients are its own trouble.
 #[derive(Clone, Copy)]
 pub(super) struct ServerState<'a> {
-    pub(super) is_replica: bool,
+    /// It is a replica, and clients have no Service that leads only to the primary.
+    pub(super) may_get_writes: bool,
     pub(super) has_clients: bool,
     /// The address of its pod, from which its probes and ours connect.
     pub(super) address: &'a str,
@@ -301,7 +302,7 @@ pub(super) fn repeated_error(log: &Quote, server: ServerState<'_>) -> Option<Rep
         let is_own = message.level >= Level::Error
             && has_severity
             && !has(FAILED_LOGINS)
-            && may_be_own_failure(author, line, server.is_replica);
+            && may_be_own_failure(author, line, server.may_get_writes);
         if is_own || server.turns_away(line) {
             errors.push((author, message));
         }
@@ -582,9 +583,9 @@ mod tests {
 
     #[test]
     fn only_failures_of_the_server_that_repeat_since_its_last_recovery_count() {
-        let count = |log: String, is_replica| {
+        let count = |log: String, may_get_writes| {
             let server = ServerState {
-                is_replica,
+                may_get_writes,
                 has_clients: false,
                 address: "10.0.0.1",
             };

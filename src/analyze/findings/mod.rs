@@ -88,7 +88,7 @@ pub(super) fn find<'a>(
     for finding in &mut findings {
         evidence::quote(database, engine, finding);
     }
-    server_errors::find(context, topology, &mut findings);
+    server_errors::find(database, context, topology, &mut findings);
     advice::apply(database, context, engine, topology, &mut findings);
     unsaved::protect(context, engine, &mut findings);
     clients::add_cures(database, context, engine, topology, &mut findings);

@@ -7,7 +7,7 @@ use crate::analyze::WorkingServer;
 use crate::analyze::facts::context::{DatabaseContext, SetContext};
 use crate::analyze::findings::log::{ServerState, repeated_error};
 use crate::engines;
-use crate::model::{Code, Excerpt, Finding, Known, Role, Severity, Topology};
+use crate::model::{Code, Excerpt, Finding, Known, Member, Role, Severity, Topology};
 use crate::phrase::duration;
 
 /// An error is over once it has not been logged for this long.
@@ -55,7 +55,17 @@ pub(crate) fn working_servers(
     servers
 }
 
-pub(crate) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut Vec<Finding>) {
+pub(crate) fn find(
+    database: &DatabaseContext<'_>,
+    context: &SetContext<'_>,
+    topology: &Topology,
+    findings: &mut Vec<Finding>,
+) {
+    let has_no_route = |primary: &Member| {
+        let routes = database.routes();
+        let found = routes.to(&primary.pod);
+        found.value().is_some_and(|all| all.exclusive.is_empty())
+    };
     for pod in context.pods() {
         let Some((log, since)) = context.index.recent_log(pod) else {
             continue;
@@ -63,7 +73,8 @@ pub(crate) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut
         let member = topology.member(&pod.name());
         let sessions = member.and_then(|one| one.sessions.value());
         let server = ServerState {
-            is_replica: member.is_some_and(|one| one.role == Known::Value(Role::Replica)),
+            may_get_writes: member.is_some_and(|one| one.role == Known::Value(Role::Replica))
+                && topology.primaries().any(has_no_route),
             has_clients: sessions.is_none_or(|sessions| sessions.total() > 0),
             address: pod.ip.as_deref().unwrap_or_default(),
         };
