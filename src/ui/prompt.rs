@@ -1,7 +1,7 @@
 //! Prompts. They need a terminal.
 
 use std::fs::File;
-use std::io::{self, IsTerminal};
+use std::io;
 use std::sync::atomic::Ordering;
 
 use console::Term;
@@ -130,6 +130,8 @@ fn controlling_terminal() -> io::Result<File> {
 /// Input from before a question is no answer to it.
 #[cfg(unix)]
 fn discard_pending_input() -> io::Result<()> {
+    use std::io::IsTerminal;
+
     use rustix::termios::{QueueSelector, tcflush};
 
     if io::stdin().is_terminal() {

@@ -28,6 +28,7 @@ fn plan(set: &StatefulSet) -> Rebuild {
         workload: &set.workload,
         name: &name,
         container: &servers[LAST].container,
+        is_absent: false,
         servers: &servers,
     };
     eventually("a primary that responds", || {
