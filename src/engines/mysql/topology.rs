@@ -10,9 +10,7 @@ use super::probed_pod::{
 use super::server::{RegisteredReplica, Server};
 use super::{findings, semi_sync};
 use crate::engine::answer::identifier;
-use crate::model::{
-    Authority, Known, Lag, Member, Role, SyncRule, SyncState, Topology, in_same_statefulset,
-};
+use crate::model::{Authority, Known, Lag, Member, Role, SyncRule, SyncState, Topology};
 
 /// The primary and its server, or the reason why there is none to compare with.
 type Primary<'s, 'a> = Result<(&'s ProbedPod<'a>, &'s Server), String>;
@@ -321,19 +319,7 @@ fn members_without_pod(probed_pods: &ProbedPods<'_>) -> Known<Vec<String>> {
     let rows = probed_pods
         .responding()
         .flat_map(|(_, server)| &server.registered);
-    // A source lists a replica whose pod was removed until it fails to send it something.
-    let is_former_member = |host: &str| {
-        let mut labels = host.split('.');
-        let pod = labels.next().unwrap_or_default();
-        let namespace = labels.nth(1);
-        probed_pods.iter().any(|probed| {
-            in_same_statefulset(pod, probed.name())
-                && namespace.is_none_or(|name| name == probed.pod.meta.namespace.as_str())
-        })
-    };
-    let unknown = rows
-        .filter(|row| registered_member(probed_pods, row).is_none())
-        .filter(|row| !row.host.as_deref().is_some_and(is_former_member));
+    let unknown = rows.filter(|row| registered_member(probed_pods, row).is_none());
     let names: BTreeSet<String> = unknown.map(|row| display_name(probed_pods, row)).collect();
     Known::Value(names.into_iter().collect())
 }
