@@ -216,7 +216,8 @@ fn ready_to_stop(
     with_server(probed_pods, candidate, |new| {
         if old.in_recovery && new.in_recovery {
             return Verdict::broken(format!(
-                "{pod} has restarted as a standby before {candidate} was promoted"
+                "{pod} has restarted as a standby before {candidate} was promoted, which only \
+                 `undo` reverts"
             ));
         }
         let is_streaming = new
