@@ -11,7 +11,8 @@ use crate::sample::sample;
 use crate::scene::Scene;
 
 /// Placeholders and names in the pages, and the names that the scenes have for them.
-const NAMES: [(&str, &str); 11] = [
+const NAMES: [(&str, &str); 12] = [
+    ("cleanup new", "cleanup db"),
     ("status new", "status db"),
     ("data-db-0 --chown", "data-old-0"),
     ("new-0", "db-0"),
@@ -131,8 +132,8 @@ fn every_complete_command_of_the_plugin_runs() {
                     .unwrap(),
             );
         }
-        // A scene has no database clients.
-        if line.contains("stateful exec ") {
+        // A scene has no database clients, and no `kubectl proxy`.
+        if line.contains("stateful exec ") || line.contains(" --server ") {
             kubectl_stateful::cli::parser()
                 .try_get_matches_from(arguments(&line))
                 .unwrap();
