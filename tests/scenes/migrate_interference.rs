@@ -173,18 +173,9 @@ impl Case {
             .as_array()?
             .iter()
             .find(|finding| finding["code"] == "unfinished-run")?;
-        if let Some(action) = finding["options"][0]["action"]
-            .as_str()
-            .filter(|action| action.contains("override"))
-        {
-            return Some(
-                [action.split('`').nth(1)?, "db", "--yes"]
-                    .map(str::to_owned)
-                    .into(),
-            );
-        }
         let words = finding["next"]
             .as_str()
+            .or(finding["options"][0]["command"].as_str())
             .unwrap_or("no command")
             .split(' ')
             .skip(2);
@@ -197,12 +188,12 @@ impl Case {
         )
     }
 
-    /// Runs the command that `status` suggests. It must succeed, or name the override that `status`
-    /// has announced. An undo needs only the source node.
+    /// Runs the command that `status` suggests. It must succeed. An undo needs only the source
+    /// node.
     fn follow_suggestion(&mut self) {
         let needs_target = self
             .suggestion()
-            .is_some_and(|command| command != ["undo", "db", "--yes"]);
+            .is_some_and(|command| command[0] != "undo");
         self.scene.cluster(|cluster| {
             for node in NODES.iter().take(1 + usize::from(needs_target)) {
                 boot(cluster, node);
@@ -211,20 +202,7 @@ impl Case {
         let Some(command) = self.suggestion() else {
             return;
         };
-        let needs_override = self
-            .scene
-            .status("db")
-            .to_string()
-            .contains("needs an override");
-        let mut output = self.follow(&command);
-        if needs_override {
-            let (_, named) = output
-                .stderr
-                .split_once(&format!("`{} --volume ", command[0]))
-                .expect("an override");
-            let check = named.split('`').next().unwrap_or_default();
-            output = self.follow(&[command, vec![format!("--volume={check}")]].concat());
-        }
+        let output = self.follow(&command);
         assert_eq!((output.code, self.suggestion()), (Some(0), None));
     }
 
