@@ -3,7 +3,7 @@
 //!
 //! It is a separate program, `stateful-mover`, static and Linux only. The plugin copies it into two
 //! pods and drives it: one line of JSON on stdin ([`request`]), lines of JSON on stdout
-//! ([`event`]). docs/mover.md describes the protocol.
+//! ([`event`]). mover/README.md describes the protocol.
 //!
 //! ```text
 //! source pod   send -> pass -> walk -> copy

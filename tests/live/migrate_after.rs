@@ -1,4 +1,4 @@
-//! Faults after the PVC was rebound. The numbers are those of docs/migrate-faults.md.
+//! Faults after the PVC was rebound. The numbers are those of tests/migrate-faults.md.
 
 use crate::migrate::{node_of, other_node, require_mover};
 use crate::migrate_faults::Move;

@@ -1,5 +1,5 @@
 //! What other users do during a migration, and nodes that fail. The numbers are those of
-//! docs/migrate-faults.md.
+//! tests/migrate-faults.md.
 
 use std::thread::sleep;
 use std::time::Duration;

@@ -1,5 +1,5 @@
 //! The target of a migration: static volumes, pods that compete for it, admission policies, and a
-//! node that fails before the member starts. The numbers are those of docs/migrate-faults.md.
+//! node that fails before the member starts. The numbers are those of tests/migrate-faults.md.
 
 use crate::migrate::{other_node, require_mover};
 use crate::migrate_after::of;

@@ -1,5 +1,5 @@
 //! Migrations that copy a volume: what is found before the member stops, and which volumes survive
-//! an interruption. The numbers are those of docs/migrate-faults.md.
+//! an interruption. The numbers are those of tests/migrate-faults.md.
 
 use kubectl_stateful::model::HOLD_FINALIZER;
 use serde_json::{Value, json};

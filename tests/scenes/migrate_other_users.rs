@@ -1,5 +1,5 @@
 //! What other users do during a migration, one change at a time. The numbers are those of
-//! docs/migrate-faults.md.
+//! tests/migrate-faults.md.
 
 use kubectl_stateful::model::KEEPER_LABEL;
 use serde_json::{Value, json};

@@ -1,5 +1,5 @@
 //! The messages between two movers: frames with a length and a value in the format of postcard
-//! (docs/mover.md).
+//! (mover/README.md).
 
 use std::ops::Range;
 

@@ -1,4 +1,4 @@
-//! Installs the mover in a pod, and drives it (docs/mover.md).
+//! Installs the mover in a pod, and drives it (mover/README.md).
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
