@@ -4,8 +4,8 @@
 use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 
-use super::{Goal, Plan, Stage};
-use crate::model::{Accepted, Allow, Rule};
+use super::{AdoptionStage, DebugStage, Effect, Goal, Plan, Stage, VolumeChoice};
+use crate::model::{Accepted, Allow, PodName, Rule};
 
 /// The cost of a method if no rule is overridden. Any part may be empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -187,6 +187,11 @@ impl Plan {
             }
         } else if let Goal::ScaleDown { .. } = self.goal {
             summary.clients = "lose their connections to each removed member".into();
+        } else if self.is_undo() {
+            summary.data = self.data_after_undo();
+            if summary.clients.is_empty() {
+                summary.clients = self.clients_during_undo().into();
+            }
         } else if self.spares_members() {
             if summary.promise.is_empty() && summary.data.is_empty() {
                 summary.promise = "of the running members is not changed".into();
@@ -196,6 +201,63 @@ impl Plan {
             }
         }
         summary.consequences(&self.accepted, &self.caveats)
+    }
+
+    fn data_after_undo(&self) -> String {
+        let overwrites = |effect: &Effect| {
+            matches!(
+                effect,
+                Effect::Debug {
+                    stage: DebugStage::Restore,
+                    ..
+                }
+            )
+        };
+        if self.steps().any(|step| overwrites(&step.effect)) {
+            return "is replaced by its copy; what was written since is LOST".into();
+        }
+        let members = self.members_with_other_volumes();
+        if members.is_empty() || self.volume == Some(VolumeChoice::Current) {
+            return "stays on its volumes".into();
+        }
+        let members = members.iter().join(", ");
+        if self.stopped.is_some() || self.volume == Some(VolumeChoice::Old) {
+            return format!("of {members} is that of the old volumes again, without later writes");
+        }
+        format!("of {members} is that of the old volumes again")
+    }
+
+    fn clients_during_undo(&self) -> &'static str {
+        let stops = |effect: &Effect| {
+            matches!(effect, Effect::DeletePod { .. } | Effect::Evict { .. })
+                || matches!(effect, Effect::SetReplicas { from, to } if to < from)
+        };
+        if self.steps().any(|step| stops(&step.effect))
+            || !self.members_with_other_volumes().is_empty()
+        {
+            "lose their connections to each member that is stopped"
+        } else {
+            "no pod of a member is stopped"
+        }
+    }
+
+    /// The members whose PVCs an undo replaces.
+    fn members_with_other_volumes(&self) -> Vec<&PodName> {
+        let mut members = Vec::new();
+        for step in self.steps() {
+            if let Effect::Rebind(rebinding) = &step.effect {
+                members.push(&rebinding.member);
+            }
+            if let Effect::Adopt(adoption) = &step.effect
+                && matches!(adoption.stage, AdoptionStage::Swap { .. })
+            {
+                members.push(&adoption.member);
+            }
+        }
+        if let Some((_, relocation)) = self.stage(Stage::SwapBack) {
+            members.push(&relocation.member);
+        }
+        members.into_iter().unique().collect()
     }
 
     /// Whether its goal is one that stops no member, and gives none another role.

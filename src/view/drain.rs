@@ -51,6 +51,12 @@ impl Outline {
         })
     }
 
+    fn leaving(&self) -> impl Iterator<Item = &Departure> {
+        self.members()
+            .map(|(_, member)| member)
+            .filter(|member| member.objections.is_empty())
+    }
+
     /// The members that cannot leave: "db-0 in shop".
     pub fn blocked(&self) -> Vec<String> {
         let blocked = self
@@ -133,9 +139,47 @@ pub fn outline(outline: &Outline, detail: Detail, screen: &Screen) -> String {
     for note in notes {
         paragraph(&mut out, &note, PLAIN, screen);
     }
-    let lines = outline.databases.iter().flat_map(consequences).collect();
-    phases::write_labelled(&mut out, lines, screen);
+    phases::write_labelled(&mut out, last_lines(outline), screen);
     out
+}
+
+/// The lines `data`, `clients` and `undo` of the whole drain; none if no member leaves.
+fn last_lines(outline: &Outline) -> Vec<(&'static str, String)> {
+    let Some(worst) = outline.leaving().map(|member| member.clients).max() else {
+        return Vec::new();
+    };
+    let (mut lines, of_clients): (Vec<_>, Vec<_>) = outline
+        .databases
+        .iter()
+        .flat_map(consequences)
+        .partition(|(label, _)| *label == "data");
+    if lines.is_empty() {
+        lines.push(("data", "no data loss".to_owned()));
+    }
+    lines.push(("clients", effect_on_clients(worst).to_owned()));
+    lines.extend(of_clients);
+
+    let mut undo = format!("uncordon {}", outline.node);
+    if outline.leaving().any(|member| member.switchover.is_some()) {
+        undo += "; roles stay as they are then";
+    }
+    if outline.leaving().any(|member| member.way == Way::Migrate) {
+        undo += "; moved volumes stay where they are";
+    }
+    lines.push(("undo", undo));
+    lines
+}
+
+fn effect_on_clients(worst: Clients) -> &'static str {
+    match worst {
+        Clients::Nothing => "notice nothing",
+        Clients::Reconnect => "reconnect to another member",
+        Clients::Wait => "wait in PgBouncer",
+        Clients::Switchover => "writes pause briefly",
+        Clients::Restart => "writes pause until a primary has restarted",
+        Clients::Unknown => "unknown; requests may fail",
+        Clients::Outage => "requests FAIL until the node is uncordoned",
+    }
 }
 
 /// The lines `data` and `clients` of a database, as far as they go beyond its rows in the table.
@@ -166,12 +210,7 @@ fn consequences(database: &Database) -> Vec<(&'static str, String)> {
 
 fn notes(outline: &Outline, flags: &Flags) -> Vec<String> {
     let node = &outline.node;
-    let leaving = || {
-        outline
-            .members()
-            .map(|(_, member)| member)
-            .filter(|member| member.objections.is_empty())
-    };
+    let leaving = || outline.leaving();
     let has = |way| leaving().any(|member| member.way == way);
     let exchanges = leaving()
         .flat_map(|member| &member.switchover)

@@ -242,7 +242,7 @@ pub(super) fn write_consequences(out: &mut String, plan: &Plan, screen: &Screen)
     let has_reversal = |step: &Step| matches!(step.undo, Undo::Reverse(_));
     let undo = match limit {
         Some(limit) => limit,
-        None if plan.is_undo() => String::new(),
+        None if plan.is_undo() => "not possible; the command can be typed again".to_owned(),
         None if plan.steps().any(has_reversal) => "possible after every step".to_owned(),
         None => "not needed".to_owned(),
     };

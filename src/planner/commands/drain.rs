@@ -100,8 +100,8 @@ pub enum Way {
     Migrate,
 }
 
-/// What the clients of a member notice.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+/// What the clients of a member notice, from the least to the worst.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Clients {
     Nothing,
@@ -113,9 +113,9 @@ pub enum Clients {
     Switchover,
     /// Writes fail until a pod has restarted.
     Restart,
+    Unknown,
     /// The database is down until the node is back.
     Outage,
-    Unknown,
 }
 
 impl Drain {

@@ -80,6 +80,8 @@ fn a_plan_fits_and_ends_with_data_clients_and_undo() {
     let sequences = [
         ("postgres", "restart db"),
         ("postgres", "migrate db --storage-class fast --size 50Gi"),
+        ("postgres", "drain node-1"),
+        ("postgres", "drain node-1 --for-good"),
     ];
     for (scene, command) in PLANS.into_iter().chain(sequences) {
         let screen = screen(
@@ -87,7 +89,10 @@ fn a_plan_fits_and_ends_with_data_clients_and_undo() {
             &format!("{command} -n shop --dry-run"),
         );
         let (plan, end) = screen.rsplit_once("\n\n").expect(&screen);
-        assert!(plan.contains("plan for"), "{screen}");
+        assert!(
+            plan.contains("plan for") || command.starts_with("drain"),
+            "{screen}"
+        );
         assert!(
             end.starts_with("  data ") && end.contains("\n  clients ") && end.contains("\n  undo "),
             "{screen}"

@@ -221,9 +221,7 @@ pub fn migration_state(run: &Run, snapshot: &Snapshot) -> Option<RunState> {
             command: "undo",
             volume: "old",
         },
-        NewestData::Old
-            if run.progress(swap) != Progress::Done && !can_continue(run, &objects, is_swapped) =>
-        {
+        NewestData::Old if run.progress(swap) != Progress::Done && !can_continue(run, &objects) => {
             RunState::NeedsUndo
         }
         NewestData::Old | NewestData::New => RunState::NeedsResume,
@@ -231,7 +229,7 @@ pub fn migration_state(run: &Run, snapshot: &Snapshot) -> Option<RunState> {
 }
 
 /// Whether nothing is known to prevent the rest of a copy.
-fn can_continue(run: &Run, objects: &Objects<'_>, is_swapped: bool) -> bool {
+fn can_continue(run: &Run, objects: &Objects<'_>) -> bool {
     let relocation = objects.relocation;
     let has_claims = relocation.claims.iter().all(|relocated| {
         objects.claim(relocated).is_some_and(|claim| {
@@ -253,5 +251,7 @@ fn can_continue(run: &Run, objects: &Objects<'_>, is_swapped: bool) -> bool {
     let has_lost_hold = was_held && !objects.pod().is_some_and(Pod::is_held);
     let can_copy =
         has_claims && objects.ready_node(&relocation.source.node).is_some() && !has_lost_hold;
-    !has_failed && is_target_usable && (is_swapped || can_copy)
+    // The volumes are marked one by one, and the copy is final only after the last.
+    let is_final = objects.swapped_volumes().count() == relocation.claims.len();
+    !has_failed && is_target_usable && (is_final || can_copy)
 }
