@@ -9,13 +9,15 @@ use crate::model::Objection;
 pub fn reasons(objections: &[Objection], screen: &Screen) -> String {
     let mut out = String::new();
     for objection in objections {
-        let allow = objection
-            .offered_override(objections)
-            .map(|word| format!("override with --allow {word}"));
         let reason = objection.full_reason().render(&screen.flags);
         let fix = objection
             .offered_fix(objections)
             .map(|hint| hint.render(&screen.flags));
+        let allow = objection
+            .offered_override(objections)
+            .map(|word| format!("--allow {word}"))
+            .filter(|flag| !fix.as_ref().is_some_and(|fix| fix.ends_with(flag)))
+            .map(|flag| format!("override with {flag}"));
         let lines = [
             ("  reason    ", Some(&reason)),
             ("  rule      ", Some(&objection.requirement)),

@@ -338,6 +338,36 @@ fn of_a_postgresql_in_the_chart_of_an_application() {
     db.finish(&with_size(&workload("postgres-bundled")));
 }
 
+/// The application connects to the governing Service, whose name leads to every pod that it selects.
+#[test]
+fn of_a_postgresql_with_only_a_headless_service() {
+    let changes = [
+        (
+            "metadata: {name: db}\nspec:\n  selector: {app: db}\n  ports: [{name: postgres, port: \
+             5432}]\n---\napiVersion: v1\nkind: Service\n",
+            "",
+        ),
+        ("{name: db-hl}", "{name: db}"),
+        ("serviceName: db-hl", "serviceName: db"),
+    ];
+    let manifest = edited(&workload("postgres-bundled"), &changes);
+    let db = Installation::start_with(BUNDLED_POSTGRES, "headless", &manifest);
+    let assert_name_leads_to_primary = || {
+        let pods = "{.items[*].endpoints[*].targetRef.name}";
+        assert_eq!(db.namespace.field("endpointslices", pods), db.primary());
+    };
+
+    db.job("scale-up db --replicas 2");
+    assert_name_leads_to_primary();
+    db.assert_no_warning();
+    db.job("promote db --to db-1");
+    assert_name_leads_to_primary();
+    db.job("restart db");
+    db.lose_node_of_primary("db-1");
+    assert_name_leads_to_primary();
+    db.assert_no_warning();
+}
+
 #[test]
 fn of_a_chart_whose_first_member_is_always_the_primary() {
     let db = Installation::start(Layout {

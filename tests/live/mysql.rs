@@ -161,6 +161,7 @@ fn switchovers_migration_and_scale_down_of_mysql_lose_no_data() {
         &namespace,
     );
     status_is_correct(MYSQL, &namespace);
+    harmless_errant_transactions_are_cured_as_printed(&namespace);
     let read = |pod: &str| MYSQL.sql(&namespace, pod, "CHECKSUM TABLE shop.kept");
     a_primary_is_migrated(&namespace, "my", &read);
     restart(&namespace, "my", &["my"]);
@@ -233,6 +234,21 @@ fn status_is_correct(family: Family, namespace: &Namespace) {
     a_stopped_applier_has_lag(family, namespace, &third);
     a_refused_password_is_unknown(family, namespace, &second);
     a_disconnected_replica_reports_the_error(family, namespace, &second);
+}
+
+fn harmless_errant_transactions_are_cured_as_printed(namespace: &Namespace) {
+    let as_start_scripts_do = "SET GLOBAL super_read_only = OFF; FLUSH PRIVILEGES; FLUSH \
+                               PRIVILEGES; SET GLOBAL super_read_only = ON";
+    MYSQL.sql(namespace, "my-1", as_start_scripts_do);
+    let report = namespace.until_found("my", "errant-transactions");
+    let cure = finding(&report, "errant-transactions")["options"][0]["command"].as_str();
+    namespace.type_line(cure.expect("a command"));
+
+    let executed = |pod| MYSQL.sql(namespace, pod, "SELECT @@gtid_executed");
+    let own = MYSQL.sql(namespace, "my-1", "SELECT @@server_uuid");
+    assert!(executed("my-0").contains(&format!("{own}:1-2")));
+    assert!(!codes(&namespace.report("my", &[])).contains(&"errant-transactions"));
+    proves("errant transactions are recorded as empty ones");
 }
 
 fn sessions_are_counted(family: Family, namespace: &Namespace, pod: &str) {

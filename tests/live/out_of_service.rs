@@ -191,22 +191,11 @@ fn in_service_again(namespace: &Namespace, source: &Node, gone: &str) {
         (found["next"].as_str(), &found["subject"]),
         (Some(next.as_str()), &format!("node/{}", source.name).into())
     );
-    let young = namespace.stateful(&["cleanup", "db-2", "--yes"]);
-    print_screen(&young.combined());
+    let finished = namespace.stateful(&["cleanup", "db-2", "--yes"]);
     assert!(
-        young.code == 4 && young.stderr.contains("has been ready for"),
-        "{young:?}"
+        finished.code == 0 && finished.stderr.contains("has been ready for"),
+        "{finished:?}"
     );
-    source.backdate_readiness();
-    let finished = eventually("a node that has been back for a while", || {
-        assert_eq!(processes(gone), 0, "no second db-2 runs");
-        let result = namespace.stateful(&["cleanup", "db-2", "--yes"]);
-        if result.code == 0 {
-            Ok(result)
-        } else {
-            Err(result.combined())
-        }
-    });
     print_screen(&finished.combined());
     assert_eq!(
         (out_of_service_taint(source), processes(gone)),

@@ -7,7 +7,11 @@ use super::probed_pod::{ProbedPod, ProbedPods, source};
 use super::semi_sync;
 use super::server::Server;
 use super::topology::{main_channel, role};
-use crate::model::{Code, Finding, PodName, Role, Severity};
+use crate::model::{Call, Code, Command, Finding, Pod, PodName, Request, Role, Severity};
+use crate::phrase::stateful_exec;
+
+/// More errant transactions than this were not made by a start script.
+const MAX_EMPTY_TRANSACTIONS: u64 = 100;
 
 /// Returns the findings of servers that use asynchronous or semi-synchronous replication.
 pub(super) fn replication_findings(
@@ -22,7 +26,7 @@ pub(super) fn replication_findings(
         let detached_from = primary.filter(|_| role == Role::Detached);
         let primary = primary.filter(|_| replica);
         let found = [
-            primary.and_then(|primary| errant_replica(&pod, primary, server)),
+            primary.and_then(|primary| errant_replica(&pod, probed_pods, primary, server)),
             incomplete_replica(&pod, probed_pods, primary, server),
             detached_from.and_then(|primary| diverged_without_source(&pod, primary, server)),
             main_channel(probed_pods, server).and_then(|channel| replication_broken(&pod, channel)),
@@ -45,11 +49,7 @@ pub(super) fn replication_findings(
 /// A primary that was restored or has started empty. It lacks its own transactions, or most of
 /// those of a replica.
 fn primary_behind(probed_pods: &ProbedPods<'_>, primary: &Server) -> Option<Finding> {
-    let pod = probed_pods
-        .responding()
-        .find(|(_, server)| std::ptr::eq(*server, primary))?
-        .0
-        .pod;
+    let pod = pod_of(probed_pods, primary)?;
     let own = primary.executed_gtids()?;
     probed_pods.responding().find_map(|(probed, replica)| {
         let channel = main_channel(probed_pods, replica)?;
@@ -154,18 +154,59 @@ fn incomplete_replica(
     )
 }
 
-fn errant_replica(pod: &PodName, primary: &Server, replica: &Server) -> Option<Finding> {
+fn pod_of<'a>(probed_pods: &ProbedPods<'a>, server: &Server) -> Option<&'a Pod> {
+    let mut responding = probed_pods.responding();
+    let (probed, _) = responding.find(|(_, one)| std::ptr::eq(*one, server))?;
+    Some(probed.pod)
+}
+
+fn errant_replica(
+    pod: &PodName,
+    probed_pods: &ProbedPods<'_>,
+    primary: &Server,
+    replica: &Server,
+) -> Option<Finding> {
     let gtids = errant_transactions(primary, replica)?;
-    Some(
-        Finding::new(
-            Severity::Warning,
-            Code::ErrantTransactions,
-            pod,
-            "has errant transactions that the primary does not have",
-        )
-        .evidence(gtids)
-        .why("the primary lacks them; promoting this replica would replicate them to all others"),
+    let finding = Finding::new(
+        Severity::Warning,
+        Code::ErrantTransactions,
+        pod,
+        "has errant transactions that the primary does not have",
     )
+    .evidence(&gtids)
+    .why("promoting this replica would replicate them to all others");
+
+    let meta = &pod_of(probed_pods, primary)?.meta;
+    let Some(program) = empty_transactions(&gtids) else {
+        return Some(finding);
+    };
+    let record = Call::Line(stateful_exec(&meta.name, &meta.namespace, &program));
+    let rebuild = Command::plugin(&meta.namespace, Request::Rebuild(pod.clone()));
+    Some(
+        finding
+            .option(
+                "if its binary log shows that they are harmless, such as accounts made by its \
+                 start script, record them as empty",
+                Command::from(record),
+            )
+            .option(
+                "otherwise apply what you need on the primary, then re-clone it",
+                rebuild,
+            ),
+    )
+}
+
+/// The command that commits an empty transaction for each GTID. A re-clone is no cure if the start
+/// script of each new replica makes such transactions.
+/// <https://dev.mysql.com/doc/refman/8.4/en/replication-gtids-failover.html>
+fn empty_transactions(gtids: &Gtids) -> Option<String> {
+    let (source, first, last) = gtids.as_one_range()?;
+    (last - first < MAX_EMPTY_TRANSACTIONS).then(|| {
+        format!(
+            "mysql -e \"$(printf \"SET gtid_next='{source}:%s';BEGIN;COMMIT;\" $(seq {first} \
+             {last}))\""
+        )
+    })
 }
 
 /// A detached server, such as a failed primary after a failover, cannot replicate if it has errant

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use itertools::Itertools;
+
 /// The transactions that a server has executed. GTIDs of MySQL and of MariaDB cannot be compared.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Gtids {
@@ -200,6 +202,17 @@ impl Gtids {
                 .map(|(first, last)| last - first + 1)
                 .sum(),
         )
+    }
+
+    /// The UUID and both ends, if these are consecutive transactions of one MySQL server.
+    pub(super) fn as_one_range(&self) -> Option<(&str, u64, u64)> {
+        let Self::Sets(sets) = self else { return None };
+        let (source, ranges) = sets.iter().exactly_one().ok()?;
+        let is_uuid = source.chars().all(|c| c == '-' || c.is_ascii_hexdigit());
+        match ranges[..] {
+            [(first, last)] if is_uuid => Some((source, first, last)),
+            _ => None,
+        }
     }
 
     /// Removes the transactions that one server wrote, identified by UUID (MySQL) or `server_id`

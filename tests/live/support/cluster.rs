@@ -208,26 +208,6 @@ impl Node {
         .ok();
     }
 
-    /// Moves the time when a node became ready into the past. The kubelet keeps it.
-    pub(crate) fn backdate_readiness(&self) {
-        let since = two_minutes_ago();
-        let ready = format!(
-            r#"{{"status":{{"conditions":[{{"type":"Ready","lastTransitionTime":"{since}Z"}}]}}}}"#
-        );
-        run(
-            "kubectl",
-            &[
-                "patch",
-                "node",
-                &self.name,
-                "--subresource=status",
-                "-p",
-                &ready,
-            ],
-        )
-        .ok();
-    }
-
     /// Uncordons the node at the end, if something cordons it.
     pub(crate) fn uncordoned_at_end(&self) -> Cordoned<'_> {
         Cordoned(self)

@@ -153,8 +153,8 @@ pub(super) fn check_no_errant_transactions(
     Some(
         objection
             .fix(
-                "re-clone this replica, unless they are older than the binary log of a primary \
-                 that was cloned itself",
+                "`status` shows the cures; none is needed if they are older than the binary log \
+                 of a primary that was cloned itself",
             )
             .under(Rule::Errant),
     )

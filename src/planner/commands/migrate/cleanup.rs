@@ -160,9 +160,14 @@ pub fn cleanup(
     for member in &members {
         let volumes = old_volumes(situation, member);
         let tainted = tainted_nodes(situation, member);
+        // The step waits for a node that has only just returned.
+        let has_returned = |node: &Node| {
+            node.is_ready() && node.readiness().is_some_and(|ready| ready.since.is_some())
+        };
         objections.extend(
             tainted
                 .iter()
+                .filter(|node| !has_returned(node))
                 .filter_map(|node| check_node_stable(situation, &node.meta.uid)),
         );
         objections.extend(check_member(situation, member, !volumes.is_empty()));
@@ -631,21 +636,11 @@ pub(in crate::planner) fn check_node_stable(
     };
 
     let seconds = situation.snapshot.taken_at.duration_since(since).as_secs();
-    let remaining = MIN_NODE_READY_SECONDS - seconds;
-    if remaining <= 0 {
-        return None;
-    }
-
-    Some(
-        objection(
-            ObjectionKind::Transient,
-            format!("node/{name} has been ready for {seconds} s"),
-        )
-        .fix(format!("try again in {remaining} s")),
-    )
+    let reason = format!("node/{name} has been ready for {seconds} of {MIN_NODE_READY_SECONDS} s");
+    (seconds < MIN_NODE_READY_SECONDS).then(|| objection(ObjectionKind::Transient, reason))
 }
 
-/// Removes the taint of a node that is back.
+/// Removes the taint of a node that is back, after waiting until it is stable.
 fn remove_taint_step(node: &Node, member: &PodName) -> Step {
     let node = ObjectRef::of(&node.meta);
     let untainted = Check::Node(node.clone(), NodeIs::OutOfService(false));
@@ -662,6 +657,6 @@ fn remove_taint_step(node: &Node, member: &PodName) -> Step {
         undo: Undo::NotNeeded {
             why: format!("node/{} is back", node.name),
         },
-        timeout: REQUEST_TIMEOUT,
+        timeout: Timeout::seconds(3 * 60),
     }
 }

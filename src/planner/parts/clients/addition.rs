@@ -44,7 +44,11 @@ pub(crate) fn keep_with_primary(situation: &Situation<'_>, added: &PodName) -> C
     };
     for service in route.exclusive.iter().copied().filter(would_split) {
         let service_name = &service.meta.name;
-        if !governing::keeps_selector(situation, service, &name) {
+        // Clients of an only member have had no reason to use the name of its pod. Its replica
+        // needs no name of its own, because a switchover is then an exchange of volumes.
+        let is_only_address =
+            service.is_headless() && route.exclusive.len() == 1 && topology.members.len() == 1;
+        if is_only_address || !governing::keeps_selector(situation, service, &name) {
             clients.steps.push(select_only(service, &name));
             clients.notes.push(manifest_note(service, &name));
             clients

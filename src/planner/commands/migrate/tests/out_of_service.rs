@@ -497,10 +497,7 @@ fn cleanup_removes_the_taint_once_the_node_has_been_ready_for_a_while() {
     assert!(matches!(plan.step(0).unwrap().undo, Undo::NotNeeded { .. }));
     let messages =
         |seconds, change| objection_messages(&cleanup_after(seconds, change).unwrap_err());
-    assert_eq!(
-        messages(12, |_| ()),
-        ["node: node/node-3 has been ready for 12 s"]
-    );
+    assert_eq!(stages(&cleanup_after(12, |_| ()).unwrap()), ["remove"]);
     assert_eq!(
         messages(60, |cluster| cluster.node_down(2)),
         ["node: node/node-3 is NotReady"]
