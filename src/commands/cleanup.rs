@@ -11,14 +11,14 @@ use super::engine_args::EngineArgs;
 use super::journal_args::journal_failure;
 use super::migrate::find_target;
 use super::namespace_args::parse_single_name;
-use super::plan_input::{PlanInput, find_workload};
+use super::plan_input::{PlanInput, find_database};
 use crate::analyze::DEFAULT_MAX_LAG_BYTES;
 use crate::cluster::{Cluster, ClusterError, RequestMode, Scope};
 use crate::failure::{Failure, FailureKind};
 use crate::model::{
     FENCE_FINALIZER, FENCE_LABEL, HELPER_LABEL, HOLD_FINALIZER, KEEPER_LABEL, Namespace,
-    OUT_OF_SERVICE_TAINT, RELOCATION_TAINT, RETAINED_LABEL, Rule, Snapshot, WorkloadName,
-    kept_claim, relocation_taint_value, split_ordinal,
+    OUT_OF_SERVICE_TAINT, PodName, RELOCATION_TAINT, RETAINED_LABEL, Rule, Snapshot, Workload,
+    WorkloadName, kept_claim, relocation_taint_value, split_ordinal,
 };
 use crate::phrase::{Text, kubectl, text};
 use crate::plan::{Run, WorkloadRef};
@@ -36,7 +36,7 @@ use crate::planner::{self, Cleanup};
   # Delete only those of db-1
   kubectl stateful cleanup db-1")]
 pub struct Args {
-    /// The StatefulSet, or one of its pods
+    /// The database, a StatefulSet, or one of its pods
     #[arg(value_name = "NAME|POD", required = true, num_args = 1..=2)]
     names: Vec<String>,
     #[command(flatten)]
@@ -59,12 +59,32 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         format!("sts/{}", parse_single_name(&args.names)?)
     };
     let (name, member) = find_target(&word, true, context, cluster).await?;
-    let workload = match find_workload(&name, context, cluster).await {
+    let sets = match find_database(&name, context, cluster).await {
         Err(missing) if missing.kind == FailureKind::Usage => {
             return Err(with_leftovers(missing, &name, context, cluster).await?);
         }
-        found => WorkloadRef::of(&found?),
+        found => found?,
     };
+    if sets[0].name() == name {
+        return clean(&args, &word, &sets[0], member, context, cluster).await;
+    }
+    // It is the name of a database.
+    for set in &sets {
+        clean(&args, &set.meta.name, set, None, context, cluster).await?;
+    }
+    Ok(())
+}
+
+/// Cleans up for one StatefulSet, or for one member. `word` names that in messages.
+async fn clean(
+    args: &Args,
+    word: &str,
+    set: &Workload,
+    member: Option<PodName>,
+    context: &Context,
+    cluster: &Cluster,
+) -> Result<(), Failure> {
+    let (name, workload) = (set.name(), WorkloadRef::of(set));
     if is_terminating(cluster, &workload.namespace).await {
         let nothing_left = Failure::refused("the namespace is being deleted");
         return Err(with_leftovers(nothing_left, &name, context, cluster).await?);
@@ -102,8 +122,9 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         require_no_stale_hold(&snapshot, &journals.workload)?;
 
         // If a PVC from which a member has resynced is gone, all members may be in sync, and empty.
+        let sets: Vec<_> = situation.statefulsets().map(WorkloadRef::of).collect();
         let found = journals
-            .runs()
+            .runs_with(&sets)
             .await
             .map_err(|error| journal_failure(&error))?;
         let runs: Vec<_> = found.readable().collect();

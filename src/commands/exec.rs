@@ -12,7 +12,6 @@ use crate::analyze::DEFAULT_MAX_LAG_BYTES;
 use crate::cluster::Cluster;
 use crate::execute::kubectl_exec;
 use crate::failure::{Failure, FailureKind};
-use crate::model::Role;
 use crate::phrase::{kubectl, stateful_exec, text};
 use crate::planner::debug::crash;
 use crate::planner::session::{self, Session};
@@ -99,7 +98,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
             stateful_exec(&pod, namespace, "COMMAND")
         ))
     })?;
-    let role = role.map_or("role unknown", Role::word);
+    let role = role.as_deref().unwrap_or("role unknown");
     context.ui.status(&format!(
         "{pod} ({role}) in namespace {namespace}, {}",
         cluster.display()

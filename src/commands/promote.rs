@@ -571,9 +571,12 @@ impl PromoteCommand<'_> {
     ) -> Result<PodName, Failure> {
         let ui = &self.change.context.ui;
         if requested.is_none() && situation.is_sharded() {
+            let replicas = situation.shard_replicas();
+            let replicas = replicas.map(|(replica, primary)| format!("{replica} (of {primary})"));
+            let replicas = crate::phrase::few(&replicas.collect::<Vec<_>>());
             return Err(
                 Failure::new(FailureKind::Usage, "each shard has its own primary")
-                    .hint("choose the replica to promote: --to POD"),
+                    .hint(format!("name the replica to promote with --to: {replicas}")),
             );
         }
 

@@ -129,7 +129,10 @@ impl Journals<'_> {
     }
 
     /// Also reads the runs of further StatefulSets.
-    async fn runs_with(&self, further: &[WorkloadRef]) -> Result<StoredRuns, JournalError> {
+    ///
+    /// # Errors
+    /// As [`Self::runs`].
+    pub async fn runs_with(&self, further: &[WorkloadRef]) -> Result<StoredRuns, JournalError> {
         let sets = [vec![self.workload.clone()], self.others_with(further)].concat();
         Ok(StoredRuns::merged(
             list_runs(self.cluster, &sets, self.namespace.as_ref(), self.location).await?,

@@ -155,6 +155,16 @@ impl Topology {
         self.members.iter().find(|member| member.pod == *pod)
     }
 
+    /// The role of a member in the word of its engine; `None` if it is unknown.
+    pub fn role_word(&self, pod: &PodName) -> Option<&str> {
+        let member = self.member(pod)?;
+        Some(match (member.role.value()?, &member.shown_as) {
+            (Role::Peer, Some(word)) => word,
+            (Role::Peer, None) if member.is_leader => "leader",
+            (role, _) => role.word(),
+        })
+    }
+
     /// The configuration of a member, if it is known.
     pub fn configuration_of(&self, pod: &PodName) -> Option<&Configuration> {
         self.member(pod)?.configuration.as_ref()?.value()

@@ -231,10 +231,13 @@ impl<'a> Situation<'a> {
 
     /// Whether there are several primaries, each for a shard, at least one of them with a replica.
     pub fn is_sharded(&self) -> bool {
-        self.database
-            .rows
-            .iter()
-            .any(|row| self.shard_primary_of(&row.pod).is_some())
+        self.shard_replicas().next().is_some()
+    }
+
+    /// Each replica of a shard, with its primary.
+    pub fn shard_replicas(&self) -> impl Iterator<Item = (&PodName, PodName)> {
+        let pods = self.database.rows.iter().map(|row| &row.pod);
+        pods.filter_map(|pod| Some((pod, self.shard_primary_of(pod)?)))
     }
 
     /// Whether `pod` is the only primary, or the primary of a shard.

@@ -108,43 +108,63 @@ pub fn plan(plan: &Plan, detail: Detail, screen: &Screen) -> String {
 }
 
 /// Writes the phases of a plan, its notes and its consequences. If that is too long for the screen,
-/// names get shorter, and then the notes that the run repeats at its end are left out.
+/// names get shorter, and then the lasting notes wait for the end of the run.
 fn for_terminal(plan: &Plan, screen: &Screen) -> String {
+    with_all_notes(plan, screen).unwrap_or_else(|| {
+        let postponed = (!plan.notes.is_empty()).then(|| {
+            let notes = phrase::count(plan.notes.len(), "note");
+            text!("{notes} left out: -o wide shows everything, and so does the end of the run")
+        });
+        let [_, short] = room_for(plan, screen);
+        let (start, end) = halves(plan, postponed.as_slice(), &short);
+        start + &end
+    })
+}
+
+/// The notes for which [`plan`] has no room on this screen, and which the end of the run must show.
+pub fn postponed_notes<'p>(plan: &'p Plan, detail: Detail, screen: &Screen) -> &'p [Text] {
+    if detail == Detail::Effect && with_all_notes(plan, screen).is_none() {
+        return &plan.notes;
+    }
+    &[]
+}
+
+/// `None` if that does not fit, even with short names.
+fn with_all_notes(plan: &Plan, screen: &Screen) -> Option<String> {
+    room_for(plan, screen).iter().find_map(|screen| {
+        let (start, end) = halves(plan, &plan.notes, screen);
+        let hint = "-o wide shows each step with its checks, timeout and undo";
+        fits(start.lines().count() + end.lines().count(), screen)
+            .then(|| join_with_hint(start, hint, &end, screen))
+    })
+}
+
+/// The part of a screen that a plan may fill: with whole names, and with short ones.
+fn room_for(plan: &Plan, screen: &Screen) -> [Screen; 2] {
     // A name is typed on a line of its own.
     let rows_around =
         plan.new_primary().map_or(0, |_| CANDIDATE_ROWS) + plan.confirmations.len().min(1);
-    let whole = &Screen {
+    let whole = Screen {
         height: screen.height.map(|rows| rows.saturating_sub(rows_around)),
         ..screen.clone()
     };
-    let short = &whole.eliding(plan.statefulsets().map(|set| set.name.as_str()));
-    let draw = |lasting: &[Text], screen: &Screen| {
-        let (mut start, mut end) = (String::new(), String::new());
-        write_headline(&mut start, plan, screen);
-        phases::write_phases(&mut start, plan, screen);
-        for note in lasting.iter().chain(&plan.interim_notes) {
-            write_note(&mut start, note, screen);
-        }
-        if let Some(member) = plan.pod_created_from(0) {
-            write_note(&mut start, &pod_creation(member).into(), screen);
-        }
-        phases::write_consequences(&mut end, plan, screen);
-        (start, end)
-    };
+    let short = whole.eliding(plan.statefulsets().map(|set| set.name.as_str()));
+    [whole, short]
+}
 
-    for screen in [whole, short] {
-        let (start, end) = draw(&plan.notes, screen);
-        if fits(start.lines().count() + end.lines().count(), screen) {
-            let hint = "-o wide shows each step with its checks, timeout and undo";
-            return join_with_hint(start, hint, &end, screen);
-        }
+/// A plan up to its notes, and its consequences.
+fn halves(plan: &Plan, lasting_notes: &[Text], screen: &Screen) -> (String, String) {
+    let (mut start, mut end) = (String::new(), String::new());
+    write_headline(&mut start, plan, screen);
+    phases::write_phases(&mut start, plan, screen);
+    for note in lasting_notes.iter().chain(&plan.interim_notes) {
+        write_note(&mut start, note, screen);
     }
-    let postponed = (!plan.notes.is_empty()).then(|| {
-        let notes = phrase::count(plan.notes.len(), "note");
-        text!("{notes} left out: -o wide shows everything, and so does the end of the run")
-    });
-    let (start, end) = draw(postponed.as_slice(), short);
-    start + &end
+    if let Some(member) = plan.pod_created_from(0) {
+        write_note(&mut start, &pod_creation(member).into(), screen);
+    }
+    phases::write_consequences(&mut end, plan, screen);
+    (start, end)
 }
 
 fn write_headline(out: &mut String, plan: &Plan, screen: &Screen) {

@@ -266,9 +266,9 @@ fn a_primary_whose_node_fails_rejoins_as_a_standby() {
         }
     });
     print_screen(&done.combined());
-    let rejoin = ["promote", "db", "--to", "db-1", "--yes"];
+    let rejoin = ["rebuild", "db-0", "--in-place", "--yes"];
     assert!(
-        done.stderr.contains("promote db --to db-1") && done.stderr.contains("rebuild db-0"),
+        done.stderr.contains("rebuild db-0 --in-place") && done.stderr.contains("rebuild db-0 -n"),
         "{done:?}"
     );
     assert_eq!(service_target(&namespace), "db-1");
@@ -288,7 +288,7 @@ fn a_primary_whose_node_fails_rejoins_as_a_standby() {
         r#"{"spec": {"selector": {"statefulset.kubernetes.io/pod-name": "db-0"}}}"#,
     );
     namespace.until_found("db", "writes-unrouted");
-    namespace.changes(&rejoin);
+    namespace.changes(&["promote", "db", "--to", "db-1", "--yes"]);
     assert_eq!(service_target(&namespace), "db-1");
     proves("a selector that is reverted meanwhile is reported, and corrected");
 

@@ -354,7 +354,7 @@ fn of_a_postgresql_with_only_a_headless_service() {
     let db = Installation::start_with(BUNDLED_POSTGRES, "headless", &manifest);
     let assert_name_leads_to_primary = || {
         let pods = "{.items[*].endpoints[*].targetRef.name}";
-        assert_eq!(db.namespace.field("endpointslices", pods), db.primary());
+        assert_eq!(db.namespace.field("endpointslice", pods), db.primary());
     };
 
     db.job("scale-up db --replicas 2");

@@ -308,10 +308,10 @@ fn two_primaries_are_critical(namespace: &Namespace) {
         screen.contains("TWO PRIMARIES") && screen.contains("timeline 2"),
         "{screen}"
     );
-    let list = namespace.stateful(&["status", "--probe"]).ok();
+    let unnamed = namespace.stateful(&["status"]).ok();
     assert!(
-        list.contains("TWO PRIMARIES") && list.contains("db-0,db-2"),
-        "{list}"
+        unnamed.contains("TWO PRIMARIES") && unnamed.contains("primaries db-0 and db-2"),
+        "{unnamed}"
     );
     namespace.refuses(&DOWN, &["db-0 and db-2 accept writes"]);
     proves("two primaries are reported with their timelines, and neither is safe to stop");

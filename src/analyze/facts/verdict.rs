@@ -4,7 +4,7 @@ use super::context::DatabaseContext;
 use super::leadership::{Leadership, ReplicationState};
 use super::{Assessment, Facts, Row, Safe};
 use crate::analyze::names;
-use crate::model::{Code, Resource, Topology};
+use crate::model::{Code, Resource, Severity, Topology};
 
 /// The verdict if no pod is safe to stop.
 const NONE_SAFE: &str = "no pod is safe to stop";
@@ -68,6 +68,7 @@ pub(crate) fn describe(
         {
             Some("NO LEADER".to_owned())
         }
+        _ if reports_unserved_data(topology) => Some("DATA UNAVAILABLE".to_owned()),
         _ if reports_blocked_writes(topology) => Some("WRITES BLOCKED".to_owned()),
         Leadership::Unknown | Leadership::One(_) | Leadership::Peers | Leadership::External => None,
     };
@@ -75,6 +76,14 @@ pub(crate) fn describe(
         alarm,
         safe_to_stop: safe_pods(rows),
     }
+}
+
+/// Whether a part of a sharded database has no member that serves it.
+fn reports_unserved_data(topology: &Topology) -> bool {
+    topology.findings.iter().any(|finding| {
+        matches!(finding.code, Code::SlotsUnserved | Code::ShardsUnassigned)
+            && finding.severity == Severity::Critical
+    })
 }
 
 /// Whether the primary lacks the replicas that it requires for a write.

@@ -170,7 +170,7 @@ pub(crate) fn find(
             Finding::new(severity, code, context.workload, predicate).evidence(&run.summary)
         };
         let changes = if run.changes.is_empty() {
-            "none".to_owned()
+            "no temporary ones".to_owned()
         } else {
             run.changes.join("; ")
         };

@@ -3,6 +3,7 @@
 use std::cell::RefCell;
 use std::time::Duration;
 
+use itertools::Itertools;
 use tokio::time::Instant;
 
 use super::Change;
@@ -216,12 +217,15 @@ impl Change<'_> {
         // Undos and the runs of a rolling restart may be planned after the confirmation, so their
         // notes may not have been shown.
         let is_new = plan.rolling().is_some() || plan.is_undo();
+        let screen = ui.stderr_screen();
         let notes = if is_new {
-            &plan.notes
+            plan.notes.clone()
         } else {
-            &plan.cleanup_notes
+            let postponed = plan::postponed_notes(plan, self.args.detail(), &screen);
+            let all = postponed.iter().chain(&plan.cleanup_notes);
+            all.unique().cloned().collect()
         };
-        ui.print_stderr(&plan::notes(notes, &ui.stderr_screen()));
+        ui.print_stderr(&plan::notes(&notes, &screen));
 
         if ui.shows_progress()
             && plan.part_of.is_none()

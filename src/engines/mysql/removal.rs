@@ -123,7 +123,7 @@ fn check_no_errant_transactions(
                 probed.name()
             ))
             .requirement(rule)
-            .fix("apply them on the primary, or re-clone the member"),
+            .fix("`status` shows the cures"),
     )
 }
 

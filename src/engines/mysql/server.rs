@@ -349,6 +349,16 @@ impl Server {
             && (self.is_on("log_replica_updates") || self.is_on("log_slave_updates"))
     }
 
+    /// Whether `other` would start with its binary log, and that has all transactions. A server
+    /// ignores the files of a log with another name.
+    pub(super) fn passes_log_to(&self, other: &Self) -> bool {
+        let name = |server: &'_ Self| {
+            let (file, _) = server.logs.first()?;
+            Some(file.rsplit_once('.')?.0.to_owned())
+        };
+        self.logs_updates() && name(self) == name(other)
+    }
+
     /// Whether `SET PERSIST` has no effect on its next start.
     pub(super) fn ignores_persisted_variables(&self) -> bool {
         self.variable("persisted_globals_load") == Some("OFF")

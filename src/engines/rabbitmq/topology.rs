@@ -35,6 +35,11 @@ pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutp
             count(cluster.nodes().count(), "node")
         )
     });
+    if let Some((_, cluster)) = reported {
+        let has_no_pod = |node: &&String| pod_of(&probed_pods, cluster, node).is_none();
+        let names = cluster.nodes().filter(has_no_pod);
+        topology.members_without_pod = Known::Value(names.map(|node| identifier(node)).collect());
+    }
     let answers = probed_pods
         .iter()
         .filter_map(|probed| Some((&probed.server()?.1, probed.details.queues.as_ref().ok()?)));

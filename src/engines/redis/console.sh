@@ -12,4 +12,5 @@ if [ "$*" = '--rdb -' ]; then
 fi
 # The client replaces this shell, so that it alone receives Ctrl-C.
 run_client='exec'
-cli "$@"
+# In a cluster, -c follows a key to its node. Elsewhere it has no effect.
+cli -c "$@"

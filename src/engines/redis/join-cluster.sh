@@ -10,9 +10,7 @@ nodes=$(cli CLUSTER NODES)
 if [ -z "$(printf '%s\n' "$nodes" | values_of "$node_id ")" ]; then
   # With a higher epoch, it would take them from their present masters.
   [ -z "$own_slots" ] || failed "$node_host still has slots of an earlier cluster: it needs an empty volume"
-  local_address=$(printf '%s\n' "$nodes" | while read -r _ address flags _; do case $flags in *myself*) echo "$address" ;; esac; done)
-  local_address=${local_address%%@*}
-  expect_ok -h "$node_host" CLUSTER MEET "${local_address%:*}" "${local_address##*:}"
+  meet "$node_host"
   again "the cluster does not list $node_host yet"
 fi
 if [ "$role" = master ]; then ok; fi

@@ -17,7 +17,7 @@ const ENTRIES: &str = concat!(
 
 operations! {
     REJOIN = "redis.rejoin-cluster" (Host, Word, Optional(&Word))
-        => |args| server(include_str!("rejoin.sh"), args);
+        => |args| server(concat!(include_str!("meet.sh"), include_str!("rejoin.sh")), args);
     REMOVE_NODE = "redis.remove-node" (Word) => |args| {
         server(concat!(include_str!("../recipients.sh"), include_str!("remove-node.sh")), args)
     };
@@ -28,7 +28,7 @@ operations! {
     TAKE_SLOTS = "redis.take-slots" (Host)
         => |args| server(&[SLOTS, include_str!("take-slots.sh")].concat(), args);
     JOIN_CLUSTER = "redis.join-cluster" (Host, OneOf(&["master", "replica"]))
-        => |args| server(include_str!("join-cluster.sh"), args);
+        => |args| server(concat!(include_str!("meet.sh"), include_str!("join-cluster.sh")), args);
     RESET_SENTINEL = "redis.reset-sentinel" (Text)
         => |args| sentinel(include_str!("reset-sentinel.sh"), args);
     TEST_CONNECTION = "redis.test-connection" (Host, Number)

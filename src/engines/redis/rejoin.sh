@@ -4,9 +4,7 @@ node_host=$1 expected_id=$2 master_id=${3-}
 
 node_id=$(cli -h "$node_host" CLUSTER MYID) || again "$node_host does not respond"
 if [ "$node_id" != "$expected_id" ]; then failed "the node at $node_host is $node_id, not $expected_id"; fi
-local_address=$(cli CLUSTER NODES | while read -r _ address flags _; do case $flags in *myself*) echo "$address" ;; esac; done)
-local_address=${local_address%%@*}
-expect_ok -h "$node_host" CLUSTER MEET "${local_address%:*}" "${local_address##*:}"
+meet "$node_host"
 if [ -z "$master_id" ]; then ok; fi
 # It needs some time to discover its master.
 for _ in 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 19 20; do

@@ -23,6 +23,10 @@ require_own_nodes() {
 # Moves $3 slots from the node $1 to the node $2.
 move_slots() {
   run_client=''
-  attempt cli --cluster reshard "${host:-127.0.0.1}:$port" --cluster-from "$1" --cluster-to "$2" --cluster-slots "$3" \
-    --cluster-pipeline 100 --cluster-yes
+  output=$(cli --cluster reshard "${host:-127.0.0.1}:$port" --cluster-from "$1" --cluster-to "$2" --cluster-slots "$3" \
+    --cluster-pipeline 100 --cluster-yes 2>&1) && return
+  code=$?
+  # An earlier call has failed within a slot, which blocks all further ones. Without an answer, the tool repairs nothing else.
+  case $output in *'slots are open'*) attempt cli --cluster fix "${host:-127.0.0.1}:$port" </dev/null && again 'an open slot was closed' ;; esac
+  exit_on_error "$code" "$output"
 }

@@ -2,6 +2,8 @@
 node_host=$1
 
 node_id=$(cli -h "$node_host" CLUSTER MYID) || again "$node_host does not respond"
+# Until then, it rejects the keys of a slot.
+case $(cli -h "$node_host" CLUSTER INFO) in *cluster_state:ok*) ;; *) again "$node_host does not know the whole cluster yet" ;; esac
 own=$(count_slots "$node_id") || again "the cluster does not list $node_host yet"
 others=$(printf '%s\n' "$nodes" | while read -r id _ _ _ _ _ _ _ ranges; do
   if [ -n "$ranges" ] && [ "$id" != "$node_id" ]; then echo "$id"; fi

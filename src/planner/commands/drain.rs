@@ -18,7 +18,7 @@ use super::restart::check_stop;
 use super::restart::member::replace;
 use crate::analyze::facts::{PodState, Row};
 use crate::model::{
-    Accepted, Node, NodeName, Objection, Overrides, PodName, Resource, Role, Rule, SyncState,
+    Accepted, Node, NodeName, Objection, Overrides, PodName, Resource, Rule, SyncState,
 };
 use crate::phrase::{CommandLine, count, kubectl, list, text};
 use crate::plan::{
@@ -178,7 +178,7 @@ pub fn departures(situation: &Situation<'_>, request: &Drain) -> Vec<Departure> 
 
         departures.push(Departure {
             member: row.pod.clone(),
-            role: role(situation, row),
+            role: situation.topology.role_word(&row.pod).map(str::to_owned),
             clients: clients(situation, row, way, switchover.as_ref()),
             switchover,
             way,
@@ -240,20 +240,6 @@ fn check_other_nodes(situation: &Situation<'_>, node: &NodeName) -> Option<Objec
             .requirement("the database cannot do without both nodes")
             .fix(text!("when {other} is back: {}", command)),
     )
-}
-
-fn role(situation: &Situation<'_>, row: &Row) -> Option<String> {
-    let role = row.role.value()?;
-    let is_leader = situation
-        .topology
-        .member(&row.pod)
-        .is_some_and(|member| member.is_leader);
-    let word = if is_leader && *role == Role::Peer {
-        "leader"
-    } else {
-        role.word()
-    };
-    Some(word.to_owned())
 }
 
 fn way(situation: &Situation<'_>, row: &Row, request: &Drain) -> Way {
@@ -343,8 +329,16 @@ fn best_candidate(
         )
     });
 
-    let none =
-        || vec![Rule::NoReplica.permanent(format!("{} has no replica on another node", from.pod))];
+    let none = || {
+        let objection =
+            Rule::NoReplica.permanent(format!("{} has no replica on another node", from.pod));
+        let Some(replica) = replicas_of(situation, from).next() else {
+            return vec![objection];
+        };
+        let names: [&dyn std::fmt::Display; 2] = [&replica.pod, situation.namespace()];
+        let migrate = kubectl("stateful migrate {} -n {}", &names);
+        vec![objection.fix(text!("move one first: {}", migrate))]
+    };
     let best = found.into_iter().next().ok_or_else(none)?;
     if !best.is_eligible() {
         return Err(best.objections);

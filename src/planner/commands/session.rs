@@ -65,7 +65,8 @@ pub fn replica(situation: &Situation<'_>) -> Result<PodName, String> {
 
 /// A command in a member.
 pub struct Session {
-    pub role: Option<Role>,
+    /// The word for the role of the member.
+    pub role: Option<String>,
     pub container: ContainerName,
     pub argv: Vec<String>,
 }
@@ -81,10 +82,7 @@ pub fn open(situation: &Situation<'_>, member: &PodName, words: &[String]) -> Op
         None if is_program => words.to_vec(),
         None => return None,
     };
-    let role = situation
-        .topology
-        .member(member)
-        .and_then(|member| member.role.value().copied());
+    let role = situation.topology.role_word(member).map(str::to_owned);
     Some(Session {
         role,
         container,

@@ -382,6 +382,16 @@ pub fn lost_source(runs: &[&Run], member: &PodName, snapshot: &Snapshot) -> Opti
                     .any(|relocated| relocated.claim == *source)
         })
     };
+    // An exchange gives it the data of a replica that was in sync, or the best one.
+    let is_exchanged = |source: &ObjectRef| {
+        runs.iter().any(|run| {
+            run.plan.claims.contains(source)
+                && run.plan.rebindings().any(|(step, rebinding)| {
+                    run.progress(step) == Progress::Done
+                        && rebinding.claims.iter().any(|one| one.name == source.name)
+                })
+        })
+    };
     let mut sources = Vec::new();
     for (_, (_, relocation)) in relocations() {
         if relocation.member == *member && relocation.claims.iter().any(is_retained) {
@@ -389,7 +399,7 @@ pub fn lost_source(runs: &[&Run], member: &PodName, snapshot: &Snapshot) -> Opti
                 relocation
                     .sources
                     .iter()
-                    .filter(|source| !is_relocated(source))
+                    .filter(|source| !is_relocated(source) && !is_exchanged(source))
                     .cloned(),
             );
         }

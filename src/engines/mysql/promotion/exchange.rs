@@ -66,7 +66,7 @@ pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion<ExchangeDetai
     let primary = &from.pod.name;
     let candidate = switchover.candidate;
     let must_wait = |(member, server): &Responding<'_, Server>| {
-        member.pod == to.pod || !has_gtids(server) || !candidate.logs_updates()
+        member.pod == to.pod || !has_gtids(server) || !candidate.passes_log_to(switchover.primary)
     };
     let catch_up = switchover
         .replicas()
@@ -136,9 +136,15 @@ fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
     let primary = switchover.primary;
     let candidate = switchover.candidate;
     let mut objections = eligibility::check_replication(switchover);
-    objections.extend(eligibility::check_no_errant_transactions(
-        to, candidate, primary,
-    ));
+    let errant = eligibility::check_no_errant_transactions(to, candidate, primary);
+    objections.extend(errant.map(|objection| {
+        if switchover.siblings.is_empty() || candidate.passes_log_to(primary) {
+            return objection;
+        }
+        objection
+            .requirement("the other replicas could not get them: the binary log starts anew")
+            .under(Rule::History)
+    }));
     objections.extend(
         [(switchover.from, primary), (to, candidate)]
             .into_iter()
