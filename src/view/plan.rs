@@ -110,15 +110,33 @@ pub fn plan(plan: &Plan, detail: Detail, screen: &Screen) -> String {
 /// Writes the phases of a plan, its notes and its consequences. If that is too long for the screen,
 /// names get shorter, and then the lasting notes wait for the end of the run.
 fn for_terminal(plan: &Plan, screen: &Screen) -> String {
-    with_all_notes(plan, screen).unwrap_or_else(|| {
-        let postponed = (!plan.notes.is_empty()).then(|| {
-            let notes = phrase::count(plan.notes.len(), "note");
-            text!("{notes} left out: -o wide shows everything, and so does the end of the run")
-        });
-        let [_, short] = room_for(plan, screen);
-        let (start, end) = halves(plan, postponed.as_slice(), &short);
+    if let Some(whole) = with_all_notes(plan, screen) {
+        return whole;
+    }
+    let [_, short] = room_for(plan, screen);
+    let with_note = |note: Text| {
+        let note = (!plan.notes.is_empty()).then_some(note);
+        let (start, end) = halves(plan, note.as_slice(), &short);
         start + &end
-    })
+    };
+
+    let gists = plan.notes.iter().map(|note| gist(note, screen)).join("; ");
+    let brief = with_note(text!("{gists} (more after the run)"));
+    if fits(brief.lines().count(), &short) {
+        return brief;
+    }
+    let notes = phrase::count(plan.notes.len(), "note");
+    with_note(text!(
+        "{notes} left out: -o wide shows everything, and so does the end of the run"
+    ))
+}
+
+/// The first clause of a note, which says what happens. The rest says what to do.
+fn gist(note: &Text, screen: &Screen) -> String {
+    let whole = note.render(&screen.flags);
+    let clause = whole.split([';', '`']).next().unwrap_or_default();
+    let clause = clause.split(": ").next().unwrap_or_default();
+    clause.trim_end().to_owned()
 }
 
 /// The notes for which [`plan`] has no room on this screen, and which the end of the run must show.

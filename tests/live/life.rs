@@ -338,7 +338,7 @@ fn of_a_postgresql_in_the_chart_of_an_application() {
     db.finish(&with_size(&workload("postgres-bundled")));
 }
 
-/// The application connects to the governing Service, whose name leads to every pod that it selects.
+/// The application connects to the governing Service, whose name leads to all its pods.
 #[test]
 fn of_a_postgresql_with_only_a_headless_service() {
     let changes = [

@@ -245,8 +245,11 @@ fn harmless_errant_transactions_are_cured_as_printed(namespace: &Namespace) {
     namespace.type_line(cure.expect("a command"));
 
     let executed = |pod| MYSQL.sql(namespace, pod, "SELECT @@gtid_executed");
-    let own = MYSQL.sql(namespace, "my-1", "SELECT @@server_uuid");
-    assert!(executed("my-0").contains(&format!("{own}:1-2")));
+    let is_subset = format!(
+        "SELECT GTID_SUBSET('{}', @@gtid_executed)",
+        executed("my-1")
+    );
+    assert_eq!(MYSQL.sql(namespace, "my-0", &is_subset), "1");
     assert!(!codes(&namespace.report("my", &[])).contains(&"errant-transactions"));
     proves("errant transactions are recorded as empty ones");
 }

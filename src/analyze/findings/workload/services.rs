@@ -1,5 +1,6 @@
 //! The governing Service and the DNS names of the pods.
 
+use crate::analyze::POD_NAME_LABEL;
 use crate::analyze::facts::context::SetContext;
 use crate::analyze::facts::leadership::is_disconnected;
 use crate::analyze::facts::rows;
@@ -85,7 +86,15 @@ pub(crate) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut
         );
         return;
     }
-    report_missing_dns(context, findings);
+    // A Service that is the address of the writers leaves out the replicas on purpose.
+    let is_for_primary = context.service.is_some_and(|service| {
+        let selected = service.selector.get(POD_NAME_LABEL);
+        let mut primaries = topology.primaries();
+        primaries.any(|primary| Some(&primary.pod.0) == selected)
+    });
+    if !is_for_primary || uses_missing_name(context, topology) {
+        report_missing_dns(context, findings);
+    }
 }
 
 /// Whether a member is known by, or replicates from, the DNS name of a pod that has none.

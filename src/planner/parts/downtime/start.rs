@@ -104,8 +104,7 @@ impl Downtime<'_> {
         // A start script may first run a temporary server, which listens only locally. Readiness
         // shows that this is over, and so does an open port.
         let mut is_ready = [vec![self.can_start()], mem::take(&mut start.is_ready)].concat();
-        if self.has_commands_after_start() {
-            // A pod without a readiness probe is ready before its server.
+        if self.has_commands_after_start() || self.is_ready_before_server() {
             is_ready.push(Check::Member(member.clone(), MemberIs::Responding));
         }
         if let Ok(route) = &self.route {
@@ -214,6 +213,17 @@ impl Downtime<'_> {
                 .push(Check::Set(SetHas::Pods(vec![member.clone()])));
         }
         step
+    }
+
+    /// Whether only a query shows that clients are served again: a pod without a readiness probe is
+    /// ready once it has started. A server that does not answer queries now will not later.
+    fn is_ready_before_server(&self) -> bool {
+        let (situation, member) = (self.situation, &self.member.name);
+        let server = situation.server_template(member);
+        self.member.is_primary
+            && self.member.returns == Returns::Unchanged
+            && server.is_some_and(|server| !server.readiness_probe)
+            && situation.topology.has_role(member)
     }
 
     fn has_commands_after_start(&self) -> bool {
