@@ -65,25 +65,42 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         }
         found => found?,
     };
-    if sets[0].name() == name {
-        return clean(&args, &word, &sets[0], member, context, cluster).await;
+    // Otherwise it is the name of a database.
+    let is_one_set = sets[0].name() == name;
+    let sets = if is_one_set { &sets[..1] } else { &sets[..] };
+    let mut outcomes = Vec::new();
+    for set in sets {
+        outcomes.push(clean(&args, set, member.clone(), !is_one_set, context, cluster).await?);
     }
-    // It is the name of a database.
-    for set in &sets {
-        clean(&args, &set.meta.name, set, None, context, cluster).await?;
+
+    if !outcomes.contains(&Outcome::Planned) {
+        let has_kept = outcomes.contains(&Outcome::Kept);
+        let other = if has_kept { "other " } else { "" };
+        context.nothing_to_do(&format!(
+            "{word} has no {other}old volume, and no run has left anything: nothing to do"
+        ));
     }
     Ok(())
 }
 
-/// Cleans up for one StatefulSet, or for one member. `word` names that in messages.
+/// What the cleanup of a StatefulSet has found.
+#[derive(PartialEq, Eq)]
+enum Outcome {
+    Nothing,
+    /// Only things that stay, as its notes have said.
+    Kept,
+    Planned,
+}
+
+/// Cleans up for one StatefulSet, or for one member.
 async fn clean(
     args: &Args,
-    word: &str,
     set: &Workload,
     member: Option<PodName>,
+    is_for_each_set: bool,
     context: &Context,
     cluster: &Cluster,
-) -> Result<(), Failure> {
+) -> Result<Outcome, Failure> {
     let (name, workload) = (set.name(), WorkloadRef::of(set));
     if is_terminating(cluster, &workload.namespace).await {
         let nothing_left = Failure::refused("the namespace is being deleted");
@@ -103,6 +120,7 @@ async fn clean(
     let found = change.ensure_no_unfinished_run(&journals, None).await?;
     let request = Cleanup {
         member,
+        is_for_each_set,
         overrides: args.allow.overrides(),
         is_unattended: args.change.skips_confirmation(),
         debugged: found
@@ -151,13 +169,14 @@ async fn clean(
         for note in &plan.notes {
             context.ui.status(note);
         }
-        let other = if plan.notes.is_empty() { "" } else { "other " };
-        context.nothing_to_do(&format!(
-            "{word} has no {other}old volume, and no run has left anything: nothing to do"
-        ));
-        return Ok(());
+        return Ok(if plan.notes.is_empty() {
+            Outcome::Nothing
+        } else {
+            Outcome::Kept
+        });
     }
-    Box::pin(change.plan_and_run(workload, &args.allow.overrides(), build_plan)).await
+    Box::pin(change.plan_and_run(workload, &args.allow.overrides(), build_plan)).await?;
+    Ok(Outcome::Planned)
 }
 
 /// No plan may change the pod of another StatefulSet, even an earlier one of the same name.

@@ -339,15 +339,37 @@ pub(super) async fn find_workload(
 ) -> Result<Workload, Failure> {
     let mut sets = find_database(name, context, cluster).await?;
     if sets[0].meta.name != name.0 {
-        let names: Vec<&str> = sets.iter().map(|set| set.meta.name.as_str()).collect();
-        let message = format!(
-            "{} has several StatefulSets: {}",
-            sets[0].database_display(),
-            list(&names)
-        );
-        return Err(Failure::new(FailureKind::Usage, message).hint("specify one of them"));
+        return Err(several_sets(&sets));
     }
     Ok(sets.swap_remove(0))
+}
+
+/// Finds the StatefulSet to scale. The name of a database means the one with its replicas.
+pub(super) async fn find_scaled(
+    name: &WorkloadName,
+    engine: &EngineArgs,
+    criteria: &Criteria,
+    context: &Context,
+    cluster: &Cluster,
+) -> Result<Workload, Failure> {
+    let mut sets = find_database(name, context, cluster).await?;
+    if sets[0].meta.name == name.0 {
+        return Ok(sets.swap_remove(0));
+    }
+    let input = engine.plan_input(name);
+    let snapshot = input.read(context, cluster, criteria).await?;
+    let of_replicas = input.situation(&snapshot, criteria)?.set_of_replicas();
+    of_replicas.cloned().ok_or_else(|| several_sets(&sets))
+}
+
+fn several_sets(sets: &[Workload]) -> Failure {
+    let names: Vec<&str> = sets.iter().map(|set| set.meta.name.as_str()).collect();
+    let message = format!(
+        "{} has several StatefulSets: {}",
+        sets[0].database_display(),
+        list(&names)
+    );
+    Failure::new(FailureKind::Usage, message).hint("specify one of them")
 }
 
 /// Finds the StatefulSets of a database, by its name or that of one of them. A StatefulSet with

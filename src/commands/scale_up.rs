@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::Context;
 use super::change::run_id;
 use super::names::find_one;
-use super::plan_input::{PlanArgs, find_workload, to_timeout};
+use super::plan_input::{PlanArgs, find_scaled, to_timeout};
 use super::status::Size;
 use crate::analyze::DEFAULT_MAX_LAG_BYTES;
 use crate::cluster::{Cluster, parse_duration};
@@ -74,9 +74,10 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     let cluster = Cluster::connect(&context.connect).await?;
     let (name, _) = &find_one(&args.names, context, &cluster).await?;
     let change = args.plan.change(context, &cluster);
-    let input = args.plan.engine.plan_input(name);
     let criteria = args.plan.engine.criteria(args.max_lag.0);
-    let workload = find_workload(name, context, &cluster).await?;
+    let workload = find_scaled(name, &args.plan.engine, &criteria, context, &cluster).await?;
+    let name = &workload.name();
+    let input = args.plan.engine.plan_input(name);
     let from = workload.replicas;
     let workload_ref = WorkloadRef::of(&workload);
 

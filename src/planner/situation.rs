@@ -234,6 +234,18 @@ impl<'a> Situation<'a> {
         self.shard_replicas().next().is_some()
     }
 
+    /// The StatefulSet without the primary, if there is one such, and all its members replicate.
+    pub fn set_of_replicas(&self) -> Option<&'a Workload> {
+        let has_only_replicas = |set: &&Workload| {
+            set.ordinals().all(|ordinal| {
+                let row = self.row_of(&set.pod_name(ordinal));
+                row.is_some_and(|row| row.role == Known::Value(Role::Replica))
+            })
+        };
+        let mut sets = self.statefulsets().filter(has_only_replicas);
+        sets.next().filter(|_| sets.next().is_none())
+    }
+
     /// Each replica of a shard, with its primary.
     pub fn shard_replicas(&self) -> impl Iterator<Item = (&PodName, PodName)> {
         let pods = self.database.rows.iter().map(|row| &row.pod);

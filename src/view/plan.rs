@@ -122,13 +122,16 @@ fn for_terminal(plan: &Plan, screen: &Screen) -> String {
 
     let gists = plan.notes.iter().map(|note| gist(note, screen)).join("; ");
     let brief = with_note(text!("{gists} (more after the run)"));
-    if fits(brief.lines().count(), &short) {
-        return brief;
-    }
     let notes = phrase::count(plan.notes.len(), "note");
-    with_note(text!(
+    let counted = with_note(text!(
         "{notes} left out: -o wide shows everything, and so does the end of the run"
-    ))
+    ));
+    let rows = brief.lines().count();
+    if fits(rows, &short) || rows <= counted.lines().count() {
+        brief
+    } else {
+        counted
+    }
 }
 
 /// The first clause of a note, which says what happens. The rest says what to do.

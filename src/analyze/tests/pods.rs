@@ -451,3 +451,16 @@ fn the_probe_of_a_container_that_has_just_started_is_not_suspected() {
         "pod/db-1 has not been ready for 10m: container postgres has not passed its startup probe"
     );
 }
+
+#[test]
+fn a_pod_is_starting_until_the_initial_delay_of_its_probe_is_over() {
+    let is_reported = |seconds| {
+        let mut cluster = TestCluster::with(|cluster| cluster.not_ready(1));
+        cluster.snapshot.workloads[0].template.containers[0].readiness_delay_seconds = 60;
+        cluster.pod(1).container_states[0].now = Phase::Running {
+            since: ago(seconds),
+        };
+        cluster.has_finding(Code::PodNotReady)
+    };
+    assert_eq!([is_reported(55), is_reported(75)], [false, true]);
+}

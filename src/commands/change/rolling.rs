@@ -235,10 +235,11 @@ impl Rolling<'_> {
         let WorkloadRef {
             name, namespace, ..
         } = &journals.workload;
-        let question = format!(
-            "run this {} on statefulset/{name}",
-            self.restart.rolling.kind.noun()
-        );
+        let subject = match &outline.statefulsets[..] {
+            [] | [_] => format!("statefulset/{name}"),
+            several => phrase::count(several.len(), "StatefulSet"),
+        };
+        let question = format!("run this {} on {subject}", self.restart.rolling.kind.noun());
         change.confirm_outline(outline, &question, &change.place([namespace]))
     }
 

@@ -7,7 +7,9 @@ use crate::analyze::facts::state::{self, STARTUP_GRACE_SECONDS};
 use crate::analyze::findings::crash::crashing_container;
 use crate::analyze::findings::evidence;
 use crate::analyze::findings::log::Log;
-use crate::model::{Code, ContainerState, Finding, Phase, Pod, Resource, Severity, Variant, Verb};
+use crate::model::{
+    Code, ContainerState, Finding, Node, Phase, Pod, Resource, Severity, Variant, Verb,
+};
 use crate::phrase;
 
 /// Time after the grace period until a terminating pod counts as stuck: the kubelet still kills its
@@ -16,6 +18,9 @@ const STUCK_SECONDS: i64 = 30;
 
 /// A shutdown that takes longer is reported. Some grace periods last for days.
 const SLOW_STOP_SECONDS: i64 = 600;
+
+/// The default `periodSeconds`. The first probe comes up to one period after its initial delay.
+const PROBE_PERIOD_SECONDS: i64 = 10;
 
 /// The reason for users who may not read nodes.
 const NODE_REPORTED_DOWN: &str = "event NodeNotReady";
@@ -58,6 +63,22 @@ fn is_young(context: &SetContext<'_>, pod: &Pod) -> bool {
             .index
             .seconds_since(pod.meta.created)
             .is_some_and(|age| age < STARTUP_GRACE_SECONDS)
+}
+
+/// Whether the kubelet may not have probed a container since it has started.
+fn awaits_first_probe(context: &SetContext<'_>, pod: &Pod) -> bool {
+    let is_in_delay = |container: &ContainerState| {
+        let Phase::Running { since } = container.now else {
+            return None;
+        };
+        let mut templates = context.workload.template.containers.iter();
+        let template = templates.find(|template| template.name == container.name)?;
+        let delay = i64::from(template.readiness_delay_seconds);
+        let age = context.index.seconds_since(since)?;
+        Some(delay > 0 && age < delay + PROBE_PERIOD_SECONDS)
+    };
+    let mut containers = pod.container_states.iter();
+    context.index.has_read(Resource::Time) && containers.any(|one| is_in_delay(one) == Some(true))
 }
 
 fn check_pending<'a>(
@@ -139,6 +160,10 @@ fn check_not_ready<'a>(
     why: &str,
 ) -> Option<Finding> {
     if is_young(context, pod) && state::broken_reason(pod, context.index.now()).is_none() {
+        return None;
+    }
+    let is_node_up = ordinal.node.is_none_or(Node::is_ready);
+    if is_node_up && awaits_first_probe(context, pod) && state::start_failure(pod).is_none() {
         return None;
     }
     let since = pod

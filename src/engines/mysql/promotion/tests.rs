@@ -974,3 +974,31 @@ fn a_failover_stops_if_the_candidate_has_discarded_its_relay_log() {
     assert_eq!(*kind, ObjectionKind::Permanent);
     assert!(reason.contains("the data loss has grown"), "{reason}");
 }
+
+#[test]
+fn an_exchange_does_not_rely_on_a_binary_log_with_another_name() {
+    let exchange = |scene: &str, primary_log: &str| {
+        let output = |pod: &str| {
+            let text = recorded(&format!("mysql/9.7.4/{scene}-{pod}.txt"));
+            let log = if pod == "db-0" {
+                primary_log
+            } else {
+                "binlog."
+            };
+            probe_stdout(pod, server::ID, &text.replace("binlog.", log))
+        };
+        plan_promotion(&NAMES.map(output), METHODS.exchange, &member_server("db-0"))
+    };
+    let waits_for_sibling = |log| {
+        let mut steps = exchange("healthy", log).fence.into_iter();
+        steps.any(|step| step.effect.to_string().contains("wait for db-2"))
+    };
+    assert!(!waits_for_sibling("binlog.") && waits_for_sibling("mysql-bin."));
+
+    let rule = |log| {
+        let mut objections = exchange("errant", log).objections.into_iter();
+        let errant = objections.find(|objection| objection.reason.contains("errant"));
+        errant.unwrap().rule.code()
+    };
+    assert_eq!([rule("binlog."), rule("mysql-bin.")], ["errant", "history"]);
+}

@@ -34,6 +34,8 @@ const MIN_NODE_READY_SECONDS: i64 = 60;
 pub struct Cleanup {
     /// The only member to clean up after; `None` for all.
     pub member: Option<PodName>,
+    /// Whether the other StatefulSets of the database get a cleanup too.
+    pub is_for_each_set: bool,
     /// The overrides (`--allow`).
     pub overrides: Overrides,
     /// Whether nobody reads the list of volumes (`--yes`). Deleting a volume that may have the only
@@ -123,7 +125,7 @@ pub fn cleanup(
     let mut objections: Vec<Objection> = gaps.map(access::not_read).collect();
     let mut steps = Vec::new();
     let mut notes = Vec::new();
-    if request.member.is_none() {
+    if request.member.is_none() && !request.is_for_each_set {
         notes.extend(other_sets_notes(situation));
     }
     let mut contents = Vec::new();

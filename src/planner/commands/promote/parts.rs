@@ -257,8 +257,8 @@ fn left_out_of_failover(
 /// The note on a replica that cannot follow the new primary, even if it responds.
 fn left_out_note(situation: &Situation<'_>, replica: &PodName, to: &PodName) -> Text {
     text!(
-        "{replica} is left out, cannot catch up later, and may have data that {to} lacks: save \
-         it, then run {}",
+        "{replica} is left out; it may have data that {to} lacks, and may not catch up: then save \
+         it, and run {}",
         kubectl(
             "stateful rebuild {} -n {}",
             &[replica, &situation.workload.meta.namespace]
