@@ -134,7 +134,7 @@ fn managers_are_detected_and_reported_with_an_alternative() {
     by-kustomize: Flux (label kustomize.toolkit.fluxcd.io/name=apps)
       smaller  refused; change the source of kustomization/apps (--allow revert)
     cache-redis-node: Helm (label app.kubernetes.io/managed-by=Helm)
-      smaller  planned; Helm reverts this with the next upgrade, unless replica.replicaCount in the values of release cache has the value 2
+      smaller  planned; Helm reverts this with the next upgrade, unless replica.replicaCount or its equivalent in the values of release cache has the value 2
     copied-along: no manager
       smaller  planned
     events-server: RabbitMQ cluster operator (owner RabbitmqCluster events)
@@ -160,9 +160,9 @@ fn managers_are_detected_and_reported_with_an_alternative() {
     own-chart: Helm (label app.kubernetes.io/managed-by=Helm)
       smaller  planned; Helm reverts this with the next upgrade, unless its number of replicas in the values of release own has the value 2
     pg-postgresql-read: Helm (label app.kubernetes.io/managed-by=Helm)
-      smaller  planned; Helm reverts this with the next upgrade, unless readReplicas.replicaCount in the values of release pg has the value 2
+      smaller  planned; Helm reverts this with the next upgrade, unless readReplicas.replicaCount or its equivalent in the values of release pg has the value 2
     rendered: Helm (label heritage=Helm)
-      smaller  planned; Helm reverts this with the next upgrade, unless replicas in the values of its chart has the value 2
+      smaller  planned; Helm reverts this with the next upgrade, unless replicas or its equivalent in the values of its chart has the value 2
     stolon-keeper: stolon (label component=stolon-keeper)
       smaller  planned
       primary  run `stolonctl failkeeper KEEPER` to promote another keeper
@@ -170,7 +170,7 @@ fn managers_are_detected_and_reported_with_an_alternative() {
       smaller  refused; change spec.replicas of mariadb/wallet
       primary  `kubectl patch mariadb wallet -n {namespace} --type merge -p '{"spec":{"replication":{"primary":{"podIndex":{ordinal}}}}}'`; with Galera, write galera for replication
     yb-tserver: Helm (label app.kubernetes.io/managed-by=Helm)
-      smaller  planned; Helm reverts this with the next upgrade, unless replicas.tserver in the values of release yb has the value 2
+      smaller  planned; Helm reverts this with the next upgrade, unless replicas.tserver or its equivalent in the values of release yb has the value 2
     "#);
 }
 

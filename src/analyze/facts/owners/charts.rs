@@ -88,7 +88,11 @@ pub(super) fn of(meta: &Meta) -> Option<Owner> {
     Some(Owner {
         title: "Helm".to_owned(),
         by: format!("label {mark}=Helm"),
-        instead: Some(format!("{setting} in the values of {source}")),
+        instead: Some(match replicas_value(labels) {
+            // Charts of several vendors have the same name.
+            Some(value) => format!("{value} or its equivalent in the values of {source}"),
+            None => format!("{setting} in the values of {source}"),
+        }),
         volumes: Some(format!(
             "{}persistence",
             setting

@@ -128,7 +128,7 @@ pub fn cleanup(
     if request.member.is_none() && !request.is_for_each_set {
         notes.extend(other_sets_notes(situation));
     }
-    let mut contents = Vec::new();
+    let (mut contents, mut waits) = (Vec::new(), Vec::new());
     let mut saved = SavedCopy::all(situation.snapshot, situation.workload);
     saved.retain(|copy| {
         request
@@ -173,6 +173,10 @@ pub fn cleanup(
                 .filter_map(|node| check_node_stable(situation, &node.meta.uid)),
         );
         objections.extend(check_member(situation, member, !volumes.is_empty()));
+        waits.extend(tainted.iter().map(|node| {
+            let name = &node.meta.name;
+            text!("the run waits until {name} has been Ready for a minute")
+        }));
         steps.extend(tainted.iter().map(|node| remove_taint_step(node, member)));
         for volume in volumes {
             if let Some(origin) = awaiting_origin(situation, volume) {
@@ -224,7 +228,7 @@ pub fn cleanup(
     let plan = situation.plan(id, now, Goal::Cleanup, accepted);
     Ok(Plan {
         notes,
-        interim_notes: contents,
+        interim_notes: [contents, waits].concat(),
         confirmations,
         ..plan
     }

@@ -9,7 +9,7 @@ use super::{
     unreachable,
 };
 use crate::analyze::facts::PodState;
-use crate::model::{Node, NodeName, PodName, StrandedPod};
+use crate::model::{Authority, Node, NodeName, PodName, StrandedPod};
 use crate::phrase::{Text, agree, list, text};
 use crate::plan::{
     AppliedWhen, Check, Effect, NodeIs, ObjectRef, Phase, Step, Timeout, Undo, When,
@@ -204,7 +204,8 @@ fn undetachable_volumes_note(
 
 /// A warning that the member may have been the primary before, and would return as a second one.
 fn second_primary_note(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Option<Text> {
-    if situation.topology.has_failover_manager() {
+    let topology = &situation.topology;
+    if topology.has_failover_manager() || topology.authority == Authority::Election {
         return None;
     }
     let primary = current_primary(situation, member)?;

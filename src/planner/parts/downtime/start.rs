@@ -5,8 +5,8 @@ use std::mem;
 use super::{Downtime, Stages};
 use crate::model::PodName;
 use crate::plan::{
-    Check, DowntimeStage, Effect, MemberIs, Omission, OnFailure, Phase, Returns, SetHas, Step,
-    Timeout,
+    Check, DowntimeStage, Effect, MemberIs, NextNode, Omission, OnFailure, Phase, Returns, SetHas,
+    Step, Timeout,
 };
 use crate::planner::parts::pooler::PoolerPause;
 use crate::planner::parts::{early_route, hold};
@@ -216,14 +216,15 @@ impl Downtime<'_> {
     }
 
     /// Whether only a query shows that clients are served again: a pod without a readiness probe is
-    /// ready once it has started. A server that does not answer queries now will not later.
+    /// ready once it has started. A running server that answers no query now will not later.
     fn is_ready_before_server(&self) -> bool {
         let (situation, member) = (self.situation, &self.member.name);
         let server = situation.server_template(member);
+        let is_on_failed_node = !self.member.is_working && self.member.next_node == NextNode::Other;
         self.member.is_primary
             && self.member.returns == Returns::Unchanged
             && server.is_some_and(|server| !server.readiness_probe)
-            && situation.topology.has_role(member)
+            && (situation.topology.has_role(member) || is_on_failed_node)
     }
 
     fn has_commands_after_start(&self) -> bool {
