@@ -84,7 +84,7 @@ fn switches_over(namespace: &Namespace, report: &Value) {
     );
     let unnamed = namespace.stateful(&["promote", "shard", "--yes"]);
     assert!(
-        unnamed.code == 2 && unnamed.stderr.contains("--to POD"),
+        unnamed.code == 2 && unnamed.stderr.contains("with --to: shard-"),
         "{unnamed:?}"
     );
     let until_follows = |replica: &str, master: &str| {

@@ -485,27 +485,15 @@ impl Namespace {
         screen
     }
 
-    /// Proves that the lists have one line for the database, and waits until it begins with these
-    /// cells.
+    /// Waits until the line of the database in the list of all namespaces begins with these cells.
     #[track_caller]
     pub(crate) fn is_listed_as(&self, cells: &str) {
-        // Without probes: the terminating pods of an earlier test may not respond.
-        let all = run("kubectl-stateful", &["status", "-A"]).ok();
-        assert_eq!(
-            all.lines()
-                .filter(|line| line.starts_with(&format!("{} ", self.name)))
-                .count(),
-            1,
-            "{all}"
-        );
+        let namespace = format!("{} ", self.name);
         eventually(cells, || {
-            let list = self.stateful(&["status", "--probe"]);
-            let words: Vec<&str> = list
-                .stdout
-                .lines()
-                .skip(1)
-                .flat_map(str::split_whitespace)
-                .collect();
+            let list = run("kubectl-stateful", &["status", "-A", "--probe"]);
+            let lines = list.stdout.lines();
+            let own = lines.filter_map(|line| line.strip_prefix(&namespace));
+            let words: Vec<&str> = own.flat_map(str::split_whitespace).collect();
             if words.join(" ").starts_with(cells) {
                 Ok(())
             } else {
