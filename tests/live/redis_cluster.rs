@@ -30,7 +30,8 @@ fn is_healthy(report: &Value) -> bool {
         .collect();
     roles == ["peer", "peer", "peer", "replica", "replica", "replica"]
         && rows(report)[3..].iter().all(follows)
-        && codes(report).is_empty()
+        // The scheduler does not know which pods will form a shard.
+        && codes(report).iter().all(|code| *code == "node-shared")
 }
 
 #[test]

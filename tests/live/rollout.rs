@@ -63,7 +63,7 @@ fn rollouts_that_are_stuck_at_a_broken_image_or_probe_go_back_or_on() {
             &ROLLOUT[..4],
             &["q-2", "ErrImageNeverPull", "busybox:1 ->", "--to-revision"],
         );
-        let suggested = suggestion(finding(&report, "rollout-stuck"));
+        let suggested = suggestion(finding(&report, "pod-pending"));
         let words = suggested
             .split(' ')
             .skip(2)

@@ -174,6 +174,10 @@ fn interrupted_switchovers_of_mariadb_have_a_way_out() {
         "make maria-0 replicate from maria-1: done",
     );
     db.run("undo maria --abandon");
+    // The promotion follows so quickly that the kill may come after it.
+    if db.report()["head"]["primaries"]["value"][0] == "maria-1" {
+        db.run("promote maria --to 1");
+    }
     db.run("promote maria --to 0");
     assert_eq!(
         db.assert_healthy("abandoned without a writable member, promote"),
