@@ -222,9 +222,12 @@ fn a_node_does_not_respond(namespace: &Namespace) {
         short(&report)
     );
     thaw(&frozen);
-    // After a minute without response, a node stays partitioned until it restarts.
+    // After a minute without response, RabbitMQ sees a partition, also between the other two. It
+    // lasts until all nodes but one have restarted.
     for order in ["stop_app", "start_app"] {
-        in_pod(namespace, "mq-1", &["rabbitmqctl", order]);
+        for pod in ["mq-1", "mq-2"] {
+            in_pod(namespace, pod, &["rabbitmqctl", order]);
+        }
     }
     namespace.until("mq", "three nodes again", is_healthy);
     proves("RabbitMQ counts an unresponsive node as running for a minute; status does not");
