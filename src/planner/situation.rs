@@ -242,8 +242,11 @@ impl<'a> Situation<'a> {
                 row.is_some_and(|row| row.role == Known::Value(Role::Replica))
             })
         };
-        let mut sets = self.statefulsets().filter(has_only_replicas);
-        sets.next().filter(|_| sets.next().is_none())
+        let sets: Vec<&Workload> = self.statefulsets().filter(has_only_replicas).collect();
+        match sets[..] {
+            [only] => Some(only),
+            _ => None,
+        }
     }
 
     /// Each replica of a shard, with its primary.

@@ -236,10 +236,10 @@ fn the_slots_of_a_removed_or_added_shard_are_spread_evenly() {
     };
     assert_shards(3);
 
-    // The cluster bans a forgotten node for a minute.
     // The own line of a node then still has the address of its earlier pod.
     namespace.recreate(&["shard-0"]);
     namespace.changes(&["status", "shard", "--wait"]);
+    // The cluster bans a forgotten node for a minute.
     namespace.changes(&["scale-up", "shard", "--replicas", "8", "--yes"]);
     assert_shards(4);
 }

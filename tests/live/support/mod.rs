@@ -485,10 +485,15 @@ impl Namespace {
         screen
     }
 
-    /// Waits until the line of the database in the list of all namespaces begins with these cells.
+    /// Proves that the lists have one line for the database, and waits until it begins with these
+    /// cells.
     #[track_caller]
     pub(crate) fn is_listed_as(&self, cells: &str) {
         let namespace = format!("{} ", self.name);
+        let all = run("kubectl-stateful", &["status", "-A"]).ok();
+        let own = all.lines().filter(|line| line.starts_with(&namespace));
+        assert_eq!(own.count(), 1, "{all}");
+
         eventually(cells, || {
             let list = run("kubectl-stateful", &["status", "-A", "--probe"]);
             let lines = list.stdout.lines();

@@ -142,7 +142,7 @@ fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
             return objection;
         }
         objection
-            .requirement("the other replicas could not get them: the binary log starts anew")
+            .requirement("the other replicas could not get them: a new binary log begins")
             .under(Rule::History)
     }));
     objections.extend(
