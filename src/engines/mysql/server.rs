@@ -352,11 +352,20 @@ impl Server {
     /// Whether `other` would start with its binary log, and that has all transactions. A server
     /// ignores the files of a log with another name.
     pub(super) fn passes_log_to(&self, other: &Self) -> bool {
-        let name = |server: &'_ Self| {
-            let (file, _) = server.logs.first()?;
-            Some(file.rsplit_once('.')?.0.to_owned())
-        };
-        self.logs_updates() && name(self) == name(other)
+        self.passes_log_as(other.logs.first())
+    }
+
+    /// The same for its source, which may have failed: its channel knows the name of that log.
+    pub(super) fn passes_log_to_source(&self) -> bool {
+        let channel = self.channels.first();
+        self.passes_log_as(channel.and_then(|channel| channel.received_position.as_ref()))
+    }
+
+    fn passes_log_as(&self, log: Option<&(String, u64)>) -> bool {
+        fn name(log: Option<&(String, u64)>) -> Option<&str> {
+            Some(log?.0.rsplit_once('.')?.0)
+        }
+        self.logs_updates() && name(self.logs.first()) == name(log)
     }
 
     /// Whether `SET PERSIST` has no effect on its next start.

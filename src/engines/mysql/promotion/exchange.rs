@@ -192,7 +192,7 @@ pub(super) fn failover(failover: &Failover<'_>) -> Promotion<FailoverByExchangeD
     // A sibling can get missing transactions only from the binary log of the candidate.
     let can_follow = |server: &Server| match (by_gtid, candidate.received_and_executed_gtids()) {
         (true, Some(all)) => {
-            candidate.logs_updates()
+            candidate.passes_log_to_source()
                 || server
                     .received_and_executed_gtids()
                     .and_then(|own| all.difference(&own))
@@ -258,7 +258,7 @@ pub(super) fn failover(failover: &Failover<'_>) -> Promotion<FailoverByExchangeD
                 .iter()
                 .map(|(member, server)| awaited_if_current(follow(request, member), server))
                 .collect(),
-            starts_new_log: !(by_gtid && candidate.logs_updates()),
+            starts_new_log: !(by_gtid && candidate.passes_log_to_source()),
             details: FailoverByExchangeDetails {
                 unreplicated: plain.details.unreplicated,
                 takeover: takeover(request),

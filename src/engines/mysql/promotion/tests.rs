@@ -1002,3 +1002,14 @@ fn an_exchange_does_not_rely_on_a_binary_log_with_another_name() {
     };
     assert_eq!([rule("binlog."), rule("mysql-bin.")], ["errant", "history"]);
 }
+
+#[test]
+fn a_failover_by_exchange_reads_the_name_of_the_primarys_log_from_the_channel() {
+    let starts_new_log = |change| {
+        let outputs = without_primary(MY, "healthy", change);
+        let failed = failed_primary(false, true);
+        plan_promotion(&outputs, METHODS.failover_by_exchange, &failed).starts_new_log
+    };
+    assert!(!starts_new_log(UNCHANGED));
+    assert!(starts_new_log(("db-1", "\tbinlog.", "\tmysql-bin.")));
+}
