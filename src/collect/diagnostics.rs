@@ -173,7 +173,8 @@ async fn read_logs(
     for log in logs.collect::<Vec<_>>().await {
         match log {
             Ok(log) => collected.snapshot.logs.push(log),
-            // Its pod was replaced since the list. A gap would count for every database.
+            // That container has no log, as after the replacement of its pod since the list. A gap
+            // would count for every database.
             Err(ClusterError::Server { code: 400, .. }) => {}
             Err(error) => {
                 collected.snapshot.record_gap(error.to_gap(Resource::Logs));

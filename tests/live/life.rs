@@ -452,6 +452,8 @@ fn of_a_pair_of_postgresql_in_two_statefulsets() {
     db.namespace.until_found("main", "replica-disconnected");
     db.job("rebuild copy-0");
 
+    // The PVC from which it was cloned is replaced, and no data is lost by that.
+    db.job("promote main --to copy-0");
     let nothing = db.job("cleanup main");
     assert!(db.namespace.printed(&nothing, "cleanup sts/copy").is_some());
     db.finish(&with_size(&manifest));

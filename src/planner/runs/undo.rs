@@ -382,9 +382,19 @@ pub fn lost_source(runs: &[&Run], member: &PodName, snapshot: &Snapshot) -> Opti
                     .any(|relocated| relocated.claim == *source)
         })
     };
-    // An exchange gives it the data of a replica that was in sync, or the best one.
+    // A switchover by exchange gives it the data of a replica that was in sync. A failover may not:
+    // its source was lost, perhaps before the member had resynced.
+    let is_switchover = |run: &&&Run| {
+        matches!(
+            run.plan.goal,
+            Goal::Exchange {
+                failover: false,
+                ..
+            }
+        )
+    };
     let is_exchanged = |source: &ObjectRef| {
-        runs.iter().any(|run| {
+        runs.iter().filter(is_switchover).any(|run| {
             run.plan.claims.contains(source)
                 && run.plan.rebindings().any(|(step, rebinding)| {
                     run.progress(step) == Progress::Done
