@@ -78,6 +78,10 @@ pub fn check_commands(
     let sets: Vec<&Workload> = snapshot.workloads.iter().filter(is_reported).collect();
     let confirmation = Command::confirm_database(&sets);
     if let Some(first) = reports.first_mut() {
+        // A problem is the reason for most refusals, and its cure comes first.
+        if !all.iter().any(MergedFinding::is_essential) {
+            proposal::note_refused_changes(snapshot, criteria, container, first);
+        }
         proposal::note_forbidden_failover(snapshot, criteria, container, first);
     }
     for report in reports {

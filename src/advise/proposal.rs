@@ -1,7 +1,9 @@
 //! Plans the commands of this program, so that none is shown that would be refused.
 
+use jiff::Timestamp;
+
 use super::Verdict;
-use crate::analyze::facts::Safe;
+use crate::analyze::facts::{Row, Safe};
 use crate::analyze::report::Report;
 use crate::analyze::{Criteria, diff};
 use crate::engine::AcceptedLoss;
@@ -15,9 +17,12 @@ use crate::plan::{Plan, RestartKind, Revert, RunId, StorageChange, VolumeChange}
 use crate::planner::debug::DebugRequest;
 use crate::planner::recreate::{self, Recreate, Selections};
 use crate::planner::{
-    self, Candidate, Choice, Cleanup, Method, Migrate, Promote, Refusal, Restart, ScaleDown,
-    ScaleUp, Situation, Strategy,
+    self, Action, Candidate, Choice, Cleanup, Method, Migrate, Promote, Refusal, Restart,
+    ScaleDown, ScaleUp, Situation, Strategy,
 };
+
+/// The rules whose facts are in the first lines of every report.
+const SHOWN_IN_HEAD: [Rule; 2] = [Rule::Operator, Rule::Rollout];
 
 /// Adds the command for a switchover to the reason why the primary is not safe to stop, if a
 /// candidate is eligible.
@@ -92,6 +97,63 @@ pub(super) fn note_forbidden_failover(
     }
     let after_causes = report.causes().count();
     report.findings.insert(after_causes, note.into());
+}
+
+/// Adds a note for each rule that refuses the restart of every member. Most plans stop a member, so
+/// that is worth knowing before one is needed. It asks the planner, and so covers rules that have
+/// no finding of their own.
+pub(super) fn note_refused_changes(
+    snapshot: &Snapshot,
+    criteria: &Criteria,
+    container: Option<&str>,
+    report: &mut Report,
+) {
+    let snapshot = snapshot.around(&report.head.uid);
+    let Some(situation) = Situation::new(&snapshot, &report.head.uid, container, criteria) else {
+        return;
+    };
+    let objections_to_restart = |row: &Row| {
+        let restart = Restart {
+            rolling: planner::select_pods(&situation, RestartKind::Member, Some(&row.pod), None),
+            overrides: Overrides::default(),
+        };
+        rollout_objections(&situation, &restart)
+    };
+    let mut members = report.rows.iter().filter(|row| row.wanted).rev();
+    let mut common = members
+        .next()
+        .map(objections_to_restart)
+        .unwrap_or_default();
+    let is_shown = |rule: Rule| {
+        let mut in_column_safe = report.rows.iter().flat_map(|row| &row.objections);
+        SHOWN_IN_HEAD.contains(&rule) || in_column_safe.any(|shown| shown.rule == rule)
+    };
+    common.retain(|objection| {
+        objection.kind == ObjectionKind::Permanent && !is_shown(objection.rule)
+    });
+    for row in members {
+        if common.is_empty() {
+            break;
+        }
+        let own = objections_to_restart(row);
+        common.retain(|objection| own.iter().any(|other| other.rule == objection.rule));
+    }
+
+    for objection in common {
+        let mut note = Finding::sentence(
+            Severity::Note,
+            Code::ChangesRefused,
+            Subject::Set(report.head.name.clone()),
+            "no member can be restarted",
+        )
+        .evidence(objection.reason)
+        .why(objection.requirement);
+        if let Some(fix) = objection.fix {
+            note = note.option(fix, None);
+        }
+        let after_causes = report.causes().count();
+        report.findings.insert(after_causes, note.into());
+    }
 }
 
 fn judge(command: &str, objections: &[Objection]) -> Verdict {
@@ -194,6 +256,60 @@ impl Proposals<'_> {
         (revert, name)
     }
 
+    fn situation_of(&self, name: &WorkloadName) -> Option<Situation<'_>> {
+        let situation = self.situation(self.set)?;
+        let set = situation.statefulsets().find(|set| set.name() == *name)?;
+        self.situation(&set.meta.uid)
+    }
+
+    /// The `volumeClaimTemplate` that was named, or else the only one.
+    fn claim_template(&self, set: &WorkloadName, named: Option<&String>) -> Option<String> {
+        let situation = self.situation(self.set)?;
+        let set = situation.statefulsets().find(|own| own.name() == *set)?;
+        Some(named.unwrap_or(&set.claim_templates.first()?.name).clone())
+    }
+
+    /// The reasons against other volumes for all members of a StatefulSet.
+    fn storage_objections(
+        &self,
+        set: &WorkloadName,
+        kind: RestartKind,
+        volume: &VolumeChange,
+    ) -> Option<Vec<Objection>> {
+        let situation = self.situation_of(set)?;
+        let mut restart = Restart {
+            rolling: planner::select_pods(&situation, kind, None, None),
+            overrides: Overrides::default(),
+        };
+        restart.rolling.storage = Some(StorageChange::new(set.clone(), volume.clone()));
+        let actions = match planner::outline(&situation, &restart) {
+            Ok(schedule) if kind == RestartKind::Migration => schedule.actions,
+            Ok(_) => Vec::new(),
+            Err(refusal) => return Some(refusal.objections),
+        };
+
+        let mut objections = Vec::new();
+        let mut is_demoted_first = false;
+        for action in &actions {
+            if let Action::Restart { pod, .. } = action {
+                let request = Migrate {
+                    volume: Some(volume.clone()),
+                    may_stay: true,
+                    is_demoted_first,
+                    ..Migrate::default()
+                };
+                objections.extend(migration_objections(
+                    &situation,
+                    pod,
+                    &request,
+                    self.snapshot.taken_at,
+                ));
+            }
+            is_demoted_first = matches!(action, Action::Switchover { .. });
+        }
+        Some(objections)
+    }
+
     /// The reasons against a proposal; `None` if it does not apply to any member.
     fn objections(&self, proposal: &Request) -> Option<Vec<Objection>> {
         let situation = self.situation(self.set)?;
@@ -203,15 +319,8 @@ impl Proposals<'_> {
         };
         let last_promoted = self.snapshot.last_promoted.get(self.set).cloned();
         let of_member = |pod: &PodName| self.situation(&situation.set_of(pod.as_str()).meta.uid);
-        let migration = |pod, request| {
-            Some(objections_to(planner::migrate(
-                &of_member(pod)?,
-                pod,
-                &request,
-                id.clone(),
-                now,
-            )))
-        };
+        let migration =
+            |pod, request| Some(migration_objections(&of_member(pod)?, pod, &request, now));
         match proposal {
             Request::Adopt {
                 pod,
@@ -325,31 +434,25 @@ impl Proposals<'_> {
                 bytes,
                 template,
             } => {
-                let set = situation.statefulsets().find(|set| set.name() == *name)?;
-                let (situation, template) = (
-                    self.situation(&set.meta.uid)?,
-                    template
-                        .as_ref()
-                        .unwrap_or(&set.claim_templates.first()?.name)
-                        .clone(),
-                );
-                let mut rolling =
-                    planner::select_pods(&situation, RestartKind::Expansion, None, None);
-                rolling.storage = Some(StorageChange::new(
-                    set.name(),
-                    VolumeChange {
-                        template,
-                        bytes: Some(*bytes),
-                        class: None,
-                    },
-                ));
-                Some(rollout_objections(
-                    &situation,
-                    &Restart {
-                        rolling,
-                        overrides: Overrides::default(),
-                    },
-                ))
+                let volume = VolumeChange {
+                    template: self.claim_template(name, template.as_ref())?,
+                    bytes: Some(*bytes),
+                    class: None,
+                };
+                self.storage_objections(name, RestartKind::Expansion, &volume)
+            }
+            Request::MigrateVolumes {
+                set: name,
+                class,
+                bytes,
+                template,
+            } => {
+                let volume = VolumeChange {
+                    template: self.claim_template(name, template.as_ref())?,
+                    bytes: *bytes,
+                    class: class.clone(),
+                };
+                self.storage_objections(name, RestartKind::Migration, &volume)
             }
             // The lack of a copy must not hide the only cure. The command then shows another
             // backup.
@@ -400,6 +503,16 @@ fn rollout_objections(situation: &Situation<'_>, restart: &Restart) -> Vec<Objec
         .err()
         .map(|refusal| refusal.objections)
         .unwrap_or_default()
+}
+
+fn migration_objections(
+    situation: &Situation<'_>,
+    pod: &PodName,
+    request: &Migrate,
+    now: Timestamp,
+) -> Vec<Objection> {
+    let id = RunId(String::new());
+    objections_to(planner::migrate(situation, pod, request, id, now))
 }
 
 fn objections_to(plan: Result<Plan, Refusal>) -> Vec<Objection> {

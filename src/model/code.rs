@@ -313,6 +313,8 @@ pub enum Code {
     DatabaseUnconfirmed,
     /// The user lacks the permissions that a failover would need.
     FailoverForbidden,
+    /// No member can be restarted, for a reason that no other finding shows.
+    ChangesRefused,
     /// A resource could not be read.
     NotRead,
 }
@@ -347,6 +349,7 @@ impl Code {
                 | Self::ArchiveGap
                 | Self::PersistenceOff
                 | Self::FailoverForbidden
+                | Self::ChangesRefused
                 | Self::NotRead
         )
     }

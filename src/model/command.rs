@@ -113,6 +113,13 @@ pub enum Request {
         bytes: u64,
         template: Option<String>,
     },
+    /// Copies all members to volumes of another class or size.
+    MigrateVolumes {
+        set: WorkloadName,
+        class: Option<String>,
+        bytes: Option<u64>,
+        template: Option<String>,
+    },
     /// Changes the memory of the database container without a restart.
     ResizeMemory {
         set: WorkloadName,
@@ -358,7 +365,7 @@ impl Request {
             Self::Promote { .. } => "promote",
             Self::Failover(_) => "promote --failover",
             Self::Adopt { .. } => "adopt",
-            Self::Migrate(_) => "migrate",
+            Self::Migrate(_) | Self::MigrateVolumes { .. } => "migrate",
             Self::Rebuild(_) => "rebuild",
             Self::Rejoin(_) => "rebuild --in-place",
             Self::Cleanup(_) => "cleanup",
@@ -397,6 +404,24 @@ impl Request {
                 arguments
             }
             Self::Migrate(pod) => command("migrate {}", &[pod]),
+            Self::MigrateVolumes {
+                set,
+                class,
+                bytes,
+                template,
+            } => {
+                let mut arguments = command("migrate {}", &[set]);
+                if let Some(class) = class {
+                    arguments += &command(" --storage-class {}", &[class]);
+                }
+                if let Some(bytes) = bytes {
+                    arguments += &command(" --size {}", &[&quantity(*bytes)]);
+                }
+                if let Some(template) = template {
+                    arguments += &command(" --pvc {}", &[template]);
+                }
+                arguments
+            }
             Self::Rebuild(pod) => command("rebuild {}", &[pod]),
             Self::Rejoin(pod) => command("rebuild {} --in-place", &[pod]),
             Self::Cleanup(set) => command("cleanup {}", &[set]),
@@ -476,6 +501,7 @@ impl Request {
             Self::Failover(_) => "fail over".to_owned(),
             Self::Adopt { pod, from, .. } => format!("start {pod} with the data on {from}"),
             Self::Migrate(pod) => format!("move {pod} to another node"),
+            Self::MigrateVolumes { set, .. } => format!("copy the data of {set} to new volumes"),
             Self::Rebuild(pod) => format!("re-clone {pod}"),
             Self::Rejoin(pod) => format!("let {pod} rejoin"),
             Self::Cleanup(set) => format!("clean up after earlier runs of {set}"),

@@ -371,3 +371,35 @@ fn ten_thousand_shards_are_shown_and_planned() {
     opensearch(4, &copies).serve(&scene);
     scene.assert_shown_and_planned("os");
 }
+
+/// Three nodes of `os` with shards, and these transient settings.
+fn with_transient(settings: Value) -> Scene {
+    let scene = Scene::new("os", "opensearchproject/opensearch:3", 3);
+    let copies = [("p", "os-0"), ("r", "os-1"), ("r", "os-2")];
+    let cluster = opensearch(3, &copies.map(|(kind, node)| shard("logs", 0, kind, node)));
+    scene.exec(move |_, call| {
+        let answer = cluster.answer(&call.pod, &call.args());
+        prints(answer.replace(r#""transient":{}"#, &format!(r#""transient":{settings}"#)))
+    });
+    scene
+}
+
+/// No finding knows this setting.
+pub(crate) fn with_transient_allocation() -> Scene {
+    with_transient(json!({"cluster.routing.allocation.enable": "all"}))
+}
+
+#[test]
+fn status_shows_what_would_refuse_the_restart_of_every_node() {
+    assert!(!codes(&with_transient(json!({})).status("os")).contains(&"changes-refused"));
+
+    let scene = with_transient_allocation();
+    let reason = "cluster.routing.allocation.enable is set as a transient setting";
+    let refused = scene.run(&["restart", "os", "--dry-run"]).expect_exit(4);
+    assert!(refused.contains(reason), "{refused:?}");
+    let note = finding(&scene.status("os"), "changes-refused").to_string();
+    assert!(
+        note.contains(reason) && note.contains("remove the transient setting"),
+        "{note}"
+    );
+}

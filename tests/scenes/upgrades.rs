@@ -153,6 +153,26 @@ fn the_commands_that_diff_prints_end_its_problems() {
 }
 
 #[test]
+fn diff_advises_a_migration_only_to_a_class_that_can_be_used() {
+    let mut scene = before_upgrade();
+    scene.install_mover();
+    let manifest = changed(&[("local-path", "fast")]);
+    let command = "kubectl stateful migrate db --storage-class fast -n shop";
+    let screen = run_with(&scene, &manifest, &["diff"]).expect_exit(8);
+    assert!(
+        !screen.contains(command) && screen.contains("StorageClass fast does not exist"),
+        "{screen:?}"
+    );
+
+    let class = json!({"metadata": {"name": "fast"}, "volumeBindingMode": "WaitForFirstConsumer"});
+    scene.add("storageclasses", class);
+    let screen = run_with(&scene, &manifest, &["diff"]).expect_exit(8);
+    assert!(screen.contains(command), "{screen:?}");
+    let dry_run = ["migrate", "db", "--storage-class", "fast", "--dry-run"];
+    scene.run(&dry_run).expect_exit(0);
+}
+
+#[test]
 fn diff_shows_a_new_init_image_beside_a_new_server_image() {
     let scene = before_upgrade();
     let same_images = changed(&[("postgres:17", "postgres:17.7")]);

@@ -1,8 +1,8 @@
 //! The fields whose change the API server rejects. Its own error does not name them.
 
 use super::{Kind, Prediction, Update};
-use crate::model::{CLAIM_TEMPLATES, Call, ClaimTemplate, Command, Request, Severity};
-use crate::phrase::{CommandLine, command, list, quantity};
+use crate::model::{CLAIM_TEMPLATES, ClaimTemplate, Command, Request, Severity};
+use crate::phrase::{list, quantity};
 
 pub(super) fn predict(update: &Update<'_>) -> Option<Prediction> {
     let Update {
@@ -82,18 +82,15 @@ fn change_volumes(
         return Some((action, update.running.plugin(request)));
     }
 
-    let flags = [
-        ("--storage-class", class.cloned()),
-        ("--size", bytes.map(quantity)),
-    ];
-    if flags.iter().all(|(_, value)| value.is_none()) {
+    if class.is_none() && bytes.is_none() {
         return None;
     }
-    let mut arguments = command("stateful migrate {}", &[&set.meta.name]);
-    for (flag, value) in flags.into_iter().chain([("--pvc", template)]) {
-        arguments.extend(value.map(|value| command(&format!(" {flag} {{}}"), &[&value])));
-    }
-    arguments += &command(" -n {}", &[&set.meta.namespace]);
+    let request = Request::MigrateVolumes {
+        set: set.name(),
+        class: class.cloned(),
+        bytes,
+        template,
+    };
     let action = "before the upgrade, copy the data to such volumes";
-    Some((action, Call::Line(CommandLine::new(arguments)).into()))
+    Some((action, update.running.plugin(request)))
 }

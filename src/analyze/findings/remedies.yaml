@@ -443,6 +443,9 @@
 - codes: [failover-forbidden]
   options:
     - ask an administrator for the role kubectl-stateful-operate-volumes of contrib/rbac.yaml
+- codes: [changes-refused]
+  options:
+    - end that obstacle; `restart --dry-run` shows whether it has an override
 - codes: [not-read]
   options:
     - get the permissions in docs/rbac.md, or a report that has these objects

@@ -255,6 +255,7 @@ impl MergedFinding {
                     | Code::SettingMissing
                     | Code::DatabaseUnconfirmed
                     | Code::FailoverForbidden
+                    | Code::ChangesRefused
             )
     }
 

@@ -103,6 +103,8 @@ fn real_findings() -> Vec<Value> {
                 .clone(),
         );
     }
+    let refusing = crate::elasticsearch::with_transient_allocation().status("os");
+    findings.extend(refusing["findings"].as_array().unwrap().clone());
     findings
 }
 
