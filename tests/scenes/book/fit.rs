@@ -5,6 +5,7 @@ use kubectl_stateful::view::plan::Detail;
 use kubectl_stateful::view::{self, Screen};
 
 use super::{ROOT, scenes, visible};
+use crate::routes::without_write_service;
 use crate::scene::Scene;
 
 /// The prompt of the shell takes the last one.
@@ -74,15 +75,20 @@ const PLANS: [(&str, &str); 8] = [
     ("dead-node", "failover db"),
 ];
 
+/// The commands that have several plans.
+const SEQUENCES: [&str; 4] = [
+    "restart db",
+    "migrate db --storage-class fast --size 50Gi",
+    "drain node-1",
+    "drain node-1 --for-good",
+];
+
+const NAME: &str = "orders-of-europe-production-postgresql17";
+
 #[test]
 #[ignore = "needs kubectl"]
 fn a_plan_fits_and_ends_with_data_clients_and_undo() {
-    let sequences = [
-        ("postgres", "restart db"),
-        ("postgres", "migrate db --storage-class fast --size 50Gi"),
-        ("postgres", "drain node-1"),
-        ("postgres", "drain node-1 --for-good"),
-    ];
+    let sequences = SEQUENCES.map(|command| ("postgres", command));
     for (scene, command) in PLANS.into_iter().chain(sequences) {
         let screen = screen(
             &scenes::named(scene),
@@ -108,7 +114,6 @@ fn a_plan_fits_and_ends_with_data_clients_and_undo() {
 #[test]
 #[ignore = "needs kubectl"]
 fn a_plan_fits_with_a_name_of_40_characters() {
-    const NAME: &str = "orders-of-europe-production-postgresql17";
     let terminal = Screen {
         width: Some(80),
         height: Some(ROWS + 1),
@@ -127,6 +132,23 @@ fn a_plan_fits_with_a_name_of_40_characters() {
         assert!(screen.contains(NAME), "{screen}");
         assert!(rows(&screen) + candidates + question <= ROWS, "{screen}");
     }
+}
+
+#[test]
+#[ignore = "needs kubectl"]
+fn a_sequence_fits_with_a_name_of_40_characters() {
+    let exchanged = without_write_service(scenes::renamed(NAME));
+    let mut screens = Vec::new();
+    for scene in [scenes::renamed(NAME), exchanged] {
+        for command in SEQUENCES {
+            let command = command.replace(" db", &format!(" {NAME}"));
+            let screen = screen(&scene, &format!("{command} -n shop --dry-run"));
+            assert!(screen.contains("\n  undo "), "{screen}");
+            screens.push(screen);
+        }
+    }
+    screens.retain(|screen| rows(screen) > ROWS);
+    assert!(screens.is_empty(), "{}", screens.join("\n"));
 }
 
 #[test]

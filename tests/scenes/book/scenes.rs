@@ -6,6 +6,7 @@ use crate::exec::prints;
 use crate::interruptions::{add_finalizer, remove_finalizer};
 use crate::postgres::{on_three_nodes, postgres};
 use crate::promotions::postgres_answer;
+use crate::recorded;
 use crate::restart::add_first_revision;
 use crate::scene::Scene;
 
@@ -48,9 +49,38 @@ pub(super) fn link_examples(scene: &Scene) {
 }
 
 fn healthy() -> Scene {
-    let mut scene = postgres();
+    ready_to_migrate(postgres(), "db")
+}
+
+/// The healthy database under another name. Its Service for writes stays `db-rw`.
+pub(super) fn renamed(name: &'static str) -> Scene {
+    let manifest = include_str!("../../cluster/workloads/postgres.yaml")
+        .replace(": db-0", &format!(": {name}-0"))
+        .replace("name: db,", &format!("name: {name},"))
+        .replace(
+            "configMap: {name: db",
+            &format!("configMap: {{name: {name}"),
+        )
+        .replace("serviceName: db", &format!("serviceName: {name}"));
+    let scene = on_three_nodes(&manifest);
+    scene.exec(move |_, call| match call.args()[..] {
+        _ if call.argv[0] == "du" => prints("40960\t/data"),
+        [_] => {
+            let answer = recorded(&format!("postgres/17/promote-db-{}.json", call.ordinal()))
+                .replace("\"db-", &format!("\"{name}-"))
+                .replace("\"db_", &format!("\"{}_", name.replace('-', "_")))
+                .replace(".db\"", &format!(".{name}\""));
+            prints(answer)
+        }
+        [] if call.argv[2].contains("relpersistence") => prints("end"),
+        _ => None,
+    });
+    ready_to_migrate(scene, name)
+}
+
+fn ready_to_migrate(mut scene: Scene, name: &str) -> Scene {
     scene.install_mover();
-    add_first_revision(&scene, "db");
+    add_first_revision(&scene, name);
     scene.add(
         "storageclasses",
         json!({
