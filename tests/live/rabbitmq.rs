@@ -188,6 +188,28 @@ fn a_node_is_removed_and_added_again(namespace: &Namespace) {
     );
     has(namespace, "mq-2", 0..200);
     proves("2 -> 3: mq-2 joins again with its old volume, and has its queue replicas");
+
+    for flags in ["", " --delete-pvcs"] {
+        namespace.job("scale-down mq --replicas 2 --allow redundancy");
+        namespace.job(&format!("scale-up mq --replicas 3{flags}"));
+        assert_eq!(
+            [online(namespace, "orders"), online(namespace, "log")],
+            ["mq-0 mq-1 mq-2"; 2]
+        );
+    }
+    has(namespace, "mq-2", 0..200);
+    proves("scale-up gives the queues their third replica, on the old volume and on a new one");
+
+    let node = "rabbit@mq-2.mq";
+    in_pod(namespace, "mq-0", &["rabbitmq-queues", "shrink", node]);
+    let delete = ["rabbitmq-streams", "delete_replica", "log", node];
+    in_pod(namespace, "mq-0", &delete);
+    namespace.follow("mq", "2 queues with only two replicas");
+    assert_eq!(
+        [online(namespace, "orders"), online(namespace, "log")],
+        ["mq-0 mq-1 mq-2"; 2]
+    );
+    proves("status prints the commands that add a missing third replica");
 }
 
 fn a_node_is_in_maintenance_mode(namespace: &Namespace) {

@@ -9,6 +9,7 @@
 //! itself, and queues accept messages again after 0.2 s. With maintenance mode before the shutdown
 //! it was 0.4 s.
 
+mod addition;
 mod answers;
 mod removal;
 #[cfg(test)]
@@ -75,7 +76,10 @@ pub(super) const ENGINE: Engine = Engine {
         memory: "vm_memory_high_watermark",
         cpu: "the Erlang schedulers",
     },
-    addition: AdditionMethod::by_template_or("rabbitmqctl join_cluster"),
+    addition: AdditionMethod {
+        manual_command: Some("rabbitmqctl join_cluster"),
+        ..AdditionMethod::planned(addition::addition)
+    },
     peer_ports: &[4369, 25672],
     log_files: Some("/var/log/rabbitmq/rabbit@*.log"),
     upgrades: super::upgrades::RABBITMQ,

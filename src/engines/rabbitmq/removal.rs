@@ -22,7 +22,7 @@ use crate::phrase::{few, text};
 use crate::plan::{AppliedWhen, Check, Effect, PodIs, Step, Timeout, Undo, When};
 
 /// Large queues take long to replicate.
-const REPLICATION_TIMEOUT: Timeout = Timeout::seconds(60 * 60);
+pub(super) const REPLICATION_TIMEOUT: Timeout = Timeout::seconds(60 * 60);
 
 /// A node transfers the leaders of its queues one after the other.
 const TIMEOUT: Timeout = Timeout::seconds(10 * 60);
@@ -256,7 +256,7 @@ fn is_dispensable(admin: &ClusterAdmin<'_>) -> Check {
     admin.check(NodeState::Dispensable, "has no queue that needs it")
 }
 
-fn is_serving(admin: &ClusterAdmin<'_>) -> Check {
+pub(super) fn is_serving(admin: &ClusterAdmin<'_>) -> Check {
     admin.check(
         NodeState::Serving,
         "is in the cluster and its queue replicas are online",
@@ -280,19 +280,6 @@ fn run(
 
 /// Removes the node's queue replicas; the other replicas remain.
 fn shrink(admin: &ClusterAdmin<'_>, queues: &[Queue]) -> Step {
-    let own = |queue: &&Queue| {
-        queue
-            .replicas()
-            .is_some_and(|replicas| replicas.members.contains(&admin.id))
-    };
-    let (streams, quorum): (Vec<&Queue>, Vec<&Queue>) = queues
-        .iter()
-        .filter(own)
-        .partition(|queue| queue.is_stream());
-    let streams: Vec<&str> = streams
-        .iter()
-        .flat_map(|queue| <[&str; 2]>::from(queue.vhost_and_name()))
-        .collect();
     let description = format!(
         "remove the queue replicas on {} (rabbitmq-queues shrink)",
         admin.name
@@ -301,29 +288,9 @@ fn shrink(admin: &ClusterAdmin<'_>, queues: &[Queue]) -> Step {
         "add the queue replicas on {} again (rabbitmq-queues grow)",
         admin.name
     );
-    let all = queues
-        .iter()
-        .filter(|queue| queue.replicas().is_some() && !queue.is_stream())
-        .count()
-        == quorum.len();
-    let pattern = |names: Vec<&str>| if all { ".*".to_owned() } else { any_of(names) };
-    let [vhosts, names] = [
-        pattern(
-            quorum
-                .iter()
-                .map(|queue| queue.vhost_and_name().0)
-                .collect(),
-        ),
-        pattern(
-            quorum
-                .iter()
-                .map(|queue| queue.vhost_and_name().1)
-                .collect(),
-        ),
-    ];
-    let grow = [&[vhosts.as_str(), names.as_str()], streams.as_slice()].concat();
+    let is_own = |queue: &Queue| queue.nodes().contains(&admin.id);
     let undo = Undo::by(
-        run(admin, &GROW, &grow, reverse),
+        grow(admin, queues, is_own, reverse),
         AppliedWhen::Idempotent,
         vec![is_serving(admin)],
     );
@@ -333,6 +300,32 @@ fn shrink(admin: &ClusterAdmin<'_>, queues: &[Queue]) -> Step {
         undo,
         REPLICATION_TIMEOUT,
     )
+}
+
+/// Adds a replica on the node to the chosen quorum queues and streams.
+pub(super) fn grow(
+    admin: &ClusterAdmin<'_>,
+    queues: &[Queue],
+    is_chosen: impl Fn(&Queue) -> bool,
+    description: String,
+) -> Effect {
+    let replicated = queues.iter().filter(|queue| queue.replicas().is_some());
+    let (streams, quorum): (Vec<&Queue>, Vec<&Queue>) =
+        replicated.partition(|queue| queue.is_stream());
+    let chosen = quorum.iter().filter(|queue| is_chosen(queue));
+    let (vhosts, names): (Vec<&str>, Vec<&str>) =
+        chosen.map(|queue| queue.vhost_and_name()).unzip();
+    let patterns = if names.len() == quorum.len() {
+        [".*", ".*"].map(str::to_owned)
+    } else {
+        [vhosts, names].map(any_of)
+    };
+
+    let mut arguments: Vec<&str> = patterns.iter().map(String::as_str).collect();
+    for stream in streams.into_iter().filter(|stream| is_chosen(stream)) {
+        arguments.extend(<[&str; 2]>::from(stream.vhost_and_name()));
+    }
+    run(admin, &GROW, &arguments, description)
 }
 
 /// New queues get a replica on the node until it has left, also in maintenance mode.

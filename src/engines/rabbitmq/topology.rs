@@ -6,10 +6,10 @@ use crate::engine::answer::{identifier, one_line};
 use crate::engine::peers::{self, Peer};
 use crate::engine::unserved::data_without_writes;
 use crate::model::{
-    Change, Code, Command, Finding, Known, Objection, Part, PartCopy, Pod, PodName, ProbeOutput,
-    Remedy, Rule, Severity, Topology, Workload,
+    Call, Change, Code, Command, Finding, Known, Objection, Part, PartCopy, Pod, PodName,
+    ProbeOutput, Remedy, Rule, Severity, Topology, Workload,
 };
-use crate::phrase::{count, few};
+use crate::phrase::{command, count, few};
 
 pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
     let probed_pods = read_pods(pods, outputs);
@@ -57,6 +57,9 @@ pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutp
     topology
         .findings
         .extend(reported.and_then(|(_, cluster)| alarm(workload, cluster)));
+    topology
+        .findings
+        .extend(fragile_queues(workload, &probed_pods));
     // A node that was reset and does not find its peers starts a cluster of its own.
     let is_alone = |probed: &&ProbedPod<'_>| {
         probed
@@ -89,6 +92,53 @@ fn alarm(workload: &Workload, cluster: &ClusterView) -> Option<Finding> {
         Finding::new(Severity::Critical, Code::AlarmRaised, &subject, predicate)
             .optional_evidence(evidence)
             .why("all nodes block their publishers"),
+    )
+}
+
+/// Reports the queues that stop with either of their two nodes, although a third one is there.
+fn fragile_queues(workload: &Workload, probed_pods: &ProbedPods<'_>) -> Option<Finding> {
+    let (probed, cluster, queues) = probed_pods.iter().find_map(|probed| {
+        Some((
+            probed,
+            &probed.server()?.1,
+            probed.details.queues.as_ref().ok()?,
+        ))
+    })?;
+    let fragile: Vec<&Queue> = queues
+        .iter()
+        .filter(|queue| queue.nodes().len() == 2)
+        .collect();
+    let first = fragile.first()?;
+    let is_usable = |node: &&String| cluster.is_running(node) && !cluster.in_maintenance(node);
+    let third = cluster
+        .nodes()
+        .filter(is_usable)
+        .find(|node| !first.nodes().contains(node))?;
+
+    let (user, host) = third.split_once('@')?;
+    let node = command("{}@{}", &[&user, &host]);
+    let program = match first.vhost_and_name() {
+        _ if !first.is_stream() => format!("rabbitmq-queues grow {node} even"),
+        ("/", name) => command("rabbitmq-streams add_replica {} ", &[&name]) + &node,
+        (vhost, name) => {
+            command("rabbitmq-streams add_replica -p {} {} ", &[&vhost, &name]) + &node
+        }
+    };
+    let meta = &probed.pod.meta;
+    let target = command("{} -n {}", &[&meta.name, &meta.namespace]);
+    let names: Vec<String> = fragile.iter().map(|queue| queue.display_name()).collect();
+    let predicate = format!("has {} with only two replicas", count(names.len(), "queue"));
+    let subject = workload.database_subject();
+    Some(
+        Finding::new(
+            Severity::Warning,
+            Code::UnderReplicated,
+            &subject,
+            predicate,
+        )
+        .evidence(few(&names))
+        .why("it accepts no writes while either of them is down")
+        .next(Command::from(Call::Exec { target, program })),
     )
 }
 
