@@ -37,6 +37,7 @@ operations! {
     RECONNECT = "mysql.reconnect" () => |args| on_replica(include_str!("reconnect.sh"), args);
     TEST_CONNECTION = "mysql.test-connection" (Host, Number)
         => |args| on_replica(include_str!("promotion/test-connection.sh"), args);
+    MARK = "mysql.mark" (Word) [Word] => |args| script(include_str!("promotion/mark.sh"), args);
     FENCE = "mysql.fence" () => |args| script(include_str!("promotion/fence.sh"), args);
     UNFENCE = "mysql.unfence" () => |args| script(include_str!("promotion/unfence.sh"), args);
     EXECUTED_GTIDS = "mysql.executed-gtids" ()
@@ -124,9 +125,9 @@ operations! {
         => |args| with_template(include_str!("configuration/restore.sh"), args);
     CLONE_PLUGIN = "mysql.clone-plugin" (OneOf(&["install", "uninstall"]))
         => |args| with_variables(include_str!("clone/plugin.sh"), args);
-    CLONE_WRITABLE = "mysql.clone-writable" (Host, Number, PLUGIN)
+    CLONE_WRITABLE = "mysql.clone-writable" (Host, Number, PLUGIN) [Word]
         => |args| clone(COPY_MYSQL, "ok", args);
-    CLONE = "mysql.clone" (Host, Number, PLUGIN)
+    CLONE = "mysql.clone" (Host, Number, PLUGIN) [Word]
         => |args| clone(COPY_MYSQL, include_str!("promotion/start-read-only.sh"), args);
     SEND_BACKUP = "mariadb.send-backup" () => |args| {
         script(
@@ -137,7 +138,7 @@ operations! {
             args,
         )
     };
-    CLONE_MARIADB = "mariadb.clone" (Host, Number) => |args| {
+    CLONE_MARIADB = "mariadb.clone" (Host, Number) [Word] => |args| {
         clone(
             include_str!("clone/mariadb.sh"),
             include_str!("promotion/start-read-only-mariadb.sh"),
@@ -264,7 +265,7 @@ fn with_start_position(text: &str) -> Vec<String> {
 }
 
 /// The script of a helper pod that fills an empty volume, and then configures its server to start
-/// read-only.
+/// read-only. The last arguments name empty files for the data directory.
 fn clone(copy: &str, start_read_only: &str, args: &[&str]) -> Vec<String> {
     let parts = [
         CLIENT,

@@ -55,7 +55,13 @@ esac
 # An upgrade of MariaDB writes the files of the system tables again, but not that of their database.
 case $server_info in *MariaDB*) first_file=mysql/db.opt ;; *) first_file=auto.cnf ;; esac
 after_datadir=${server_info#*datadir"$tab"}
-find_older_directory "${after_datadir%%[!A-Za-z0-9_./-]*}" "$first_file" ibdata1
+data_directory=${after_datadir%%[!A-Za-z0-9_./-]*}
+find_older_directory "$data_directory" "$first_file" ibdata1
+markers=
+for file in "$data_directory"/* "$data_directory"/.*; do
+  case ${file##*/} in -* | *[!A-Za-z0-9_.-]* | .kubectl-stateful* | *.err | *.index | *.info | *.log | *.pid) continue ;; esac
+  if [ -f "$file" ] && [ ! -s "$file" ]; then markers="$markers ${file##*/}"; fi
+done
 # Without these settings, a Galera member without quorum refuses the queries.
 case $server_info in *"wsrep_on${tab}ON"*) session_settings="$session_settings SET SESSION wsrep_sync_wait = 0, wsrep_dirty_reads = ON;" ;; esac
 case $server_info in *"log_bin${tab}ON"*) logs="SHOW BINARY LOGS; SELECT 'binlog' AS kubectl_stateful; $binlog;" ;; *) logs= ;; esac
@@ -105,7 +111,7 @@ SELECT LEFT(SHA2(CONCAT(HEX(EVENT_SCHEMA), '.', HEX(EVENT_NAME)), 256), 12) AS i
   STATUS = 'ENABLED' AS is_enabled, DEFINER AS definer, CHARACTER_SET_CLIENT AS character_set, COLLATION_CONNECTION AS collation_name
   FROM information_schema.events WHERE STATUS <> 'DISABLED' ORDER BY 2, 1;
 SELECT 'directory' AS kubectl_stateful;
-SELECT 'older' AS Variable_name, '$older_directory' AS Value;
+SELECT 'older' AS Variable_name, '$older_directory' AS Value UNION ALL SELECT 'markers', '$markers';
 SELECT 'copy' AS kubectl_stateful;
 $copy
 SELECT 'logs' AS kubectl_stateful;

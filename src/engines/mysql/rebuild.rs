@@ -280,10 +280,15 @@ fn clone(
              user in MYSQL_REPLICATION_USER or MARIADB_REPLICATION_USER, or else as root"
         )
     });
+    // Its start script is that of its own StatefulSet, and runs as for a replica.
+    let alike = responding()
+        .filter(|(member, _)| request.workload.ordinal_of(&member.pod.name).is_some())
+        .min_by_key(|(member, _)| is_primary(member));
+    let markers = alike.map_or(&[][..], |(_, server)| &server.markers);
     let mut rebuild = Rebuild {
         note,
         before: Vec::from_iter(before),
-        clone: Some(copy_task(answers, primary, server, host)),
+        clone: Some(copy_task(answers, primary, server, host, markers)),
         after: [attach].into_iter().chain(last).collect(),
         ..Rebuild::default()
     };
@@ -305,8 +310,10 @@ fn copy_task(
     primary: &MemberServer,
     server: &Server,
     host: &str,
+    markers: &[String],
 ) -> HelperTask {
     let port = server.variable("port").unwrap_or("3306");
+    let markers: Vec<&str> = markers.iter().map(String::as_str).collect();
     let task = |tool: &str, operation: Operation, input: Process| {
         let name = &primary.pod.name;
         let description = format!("clone {name} onto the new volume in a helper pod ({tool})");
@@ -320,7 +327,7 @@ fn copy_task(
     if server.is_mariadb() {
         return task(
             "mariadb-backup",
-            operations::CLONE_MARIADB.with(&[host, port]),
+            operations::CLONE_MARIADB.with(&[&[host, port], &markers[..]].concat()),
             primary.process(operations::SEND_BACKUP.with(&[])),
         );
     }
@@ -341,7 +348,7 @@ fn copy_task(
     };
     task(
         "CLONE",
-        definition.with(&[host, port, plugin]),
+        definition.with(&[&[host, port, plugin], &markers[..]].concat()),
         steps::helper_input(primary),
     )
 }

@@ -123,7 +123,8 @@ fn check_no_errant_transactions(
                 probed.name()
             ))
             .requirement(rule)
-            .fix("`status` shows the cures"),
+            .fix("`status` shows the cures")
+            .under(Rule::Diverged),
     )
 }
 

@@ -9,10 +9,14 @@ use super::history::Gtids;
 use super::preconditions::SlowSession;
 use super::result_tables::{ResultTables, Row, cell, filters};
 use crate::engine::answer;
+use crate::engine::operation::Parameter;
 use crate::engine::script::probe_argv;
 use crate::model::{
     Connections, ContainerName, Known, OlderDirectory, Pod, Probe, ProbeOutput, Sessions,
 };
+
+/// A start script needs few; each becomes an argument in the journal.
+const MAX_MARKERS: usize = 10;
 
 /// Identifies the answer of this probe.
 pub(super) const ID: &str = "mysql";
@@ -69,6 +73,8 @@ pub(super) struct Server {
     /// Whether its image is known to lack `mariadb-backup`; MariaDB only.
     pub(super) lacks_backup: bool,
     pub(super) older_directory: Option<OlderDirectory>,
+    /// The empty files in its data directory, by which start scripts record what they have done.
+    pub(super) markers: Vec<String>,
     /// Client sessions by state, without our own.
     sessions: BTreeMap<String, u32>,
     /// Home directory of the server process, if it reads option files there and no argument
@@ -199,6 +205,13 @@ impl Server {
             not_cloned: cell(&copy, &["not_cloned"]).map(answer::one_line),
             lacks_backup: copy.contains_key("lacks_backup"),
             older_directory: cell(&directory, &["older"]).and_then(OlderDirectory::parse),
+            markers: cell(&directory, &["markers"])
+                .into_iter()
+                .flat_map(str::split_whitespace)
+                .filter(|name| Parameter::Word.accepts(name))
+                .take(MAX_MARKERS)
+                .map(str::to_owned)
+                .collect(),
             home: option("home"),
             variables,
         })

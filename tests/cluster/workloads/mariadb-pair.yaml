@@ -60,6 +60,7 @@ data:
     CREATE DATABASE IF NOT EXISTS shop;
     CHANGE MASTER TO MASTER_HOST='sql-m-node-0.sql-m-node', MASTER_USER='root', MASTER_PASSWORD='not-a-secret',
       MASTER_USE_GTID=slave_pos, MASTER_CONNECT_RETRY=2;
+  mark.sh: touch /var/lib/mysql/replica.lock
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -80,6 +81,8 @@ spec:
         image: docker.io/library/mariadb:10.11
         imagePullPolicy: IfNotPresent
         command: [sh, -c, 'exec docker-entrypoint.sh mariadbd --log-bin=bin --log-slave-updates --read-only=1 --server-id=2${HOSTNAME##*-}']
+        # As in charts whose hook sets a replica up once: without the marker, the pod never becomes ready.
+        lifecycle: {postStart: {exec: {command: [sh, -c, 'until [ -e /var/lib/mysql/replica.lock ]; do sleep 1; done']}}}
         env: [{name: MARIADB_ROOT_PASSWORD, value: not-a-secret}, {name: MARIADB_DATABASE, value: shop}]
         ports: [{containerPort: 3306}]
         readinessProbe: {tcpSocket: {port: 3306}, periodSeconds: 2}

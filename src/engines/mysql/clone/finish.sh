@@ -4,6 +4,11 @@ if [ ! -e "$cloned" ]; then
   wait_for_primary
   prepare_directories
   copy_primary
+  # Without them, a start script would take the copy for a new database.
+  for marker in $markers; do
+    if [ ! -e "$dir/$marker" ]; then : >"$dir/$marker"; fi
+  done
+  give_to_server
   printf '%s\n' "$binlog_state" >"$work/state"
   # A plain `sync` also waits for the other disks of the node.
   sync -f "$dir" || sync

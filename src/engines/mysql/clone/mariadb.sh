@@ -1,4 +1,5 @@
 # Copies the primary with mariadb-backup. `send-backup.sh` describes the files in $spool.
+markers=$(shift 3 && echo "$@")
 server=$(command -v mariadbd || command -v mysqld)
 backup=$(command -v mariadb-backup || command -v mariabackup) || failed "the image has no mariadb-backup"
 files=$work/backup

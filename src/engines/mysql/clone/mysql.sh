@@ -1,6 +1,7 @@
 # Copies the primary with CLONE: https://dev.mysql.com/doc/refman/8.4/en/clone-plugin-remote.html
 # $plugin is "temporary" if the primary has the clone plugin only for this copy.
 plugin=$4
+markers=$(shift 4 && echo "$@")
 server=mysqld
 # The redo log of the empty server is written in full, and then replaced.
 small_log=--loose-innodb-redo-log-capacity=16M

@@ -22,7 +22,7 @@ use crate::engines::mysql::channel::Channel;
 use crate::engines::mysql::operations;
 use crate::engines::mysql::server::Server;
 use crate::model::{Objection, PodName, Rule, Workload};
-use crate::phrase::{kubectl, text};
+use crate::phrase::{few, kubectl, text};
 use crate::plan::{AppliedWhen, Check, Effect, Reversal, Step, Summary, Undo};
 
 /// Returns why no replica can be promoted in its own pod, with its current configuration.
@@ -84,7 +84,11 @@ pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion<ExchangeDetai
 
     Promotion::unless_refused(objections(switchover), || Promotion {
         summary: summary(primary, candidate),
-        before: vec![steps::save_credentials(to, to, "its next volumes")],
+        before: [steps::save_credentials(to, to, "its next volumes")]
+            .into_iter()
+            .chain(copy_markers((to, candidate), (from, switchover.primary)))
+            .chain(copy_markers((from, switchover.primary), (to, candidate)))
+            .collect(),
         fence: [stop_writes(from, candidate)]
             .into_iter()
             .chain(catch_up)
@@ -111,6 +115,30 @@ pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion<ExchangeDetai
             .collect(),
         ..Promotion::default()
     })
+}
+
+/// Each member's start script must find its markers on the volumes of the other.
+fn copy_markers(
+    (owner, of_owner): Responding<'_, Server>,
+    (other, of_other): Responding<'_, Server>,
+) -> Option<Step> {
+    let markers = of_owner.markers.iter();
+    let missing: Vec<&str> = markers
+        .filter(|name| !of_other.markers.contains(name))
+        .map(String::as_str)
+        .collect();
+    if missing.is_empty() {
+        return None;
+    }
+    let description = format!(
+        "create the empty files of {} in the data of {}: {}",
+        owner.pod.name,
+        other.pod.name,
+        few(&missing)
+    );
+    let effect = other.command(description, operations::MARK.with(&missing));
+    let undo = Undo::not_needed("the server does not read them");
+    Some(Step::idempotent(effect, undo, COMMAND_TIMEOUT))
 }
 
 /// A direct write to a replica is noticed only by its GTID, which needs a binary log.
