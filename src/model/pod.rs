@@ -288,6 +288,14 @@ pub struct End {
     pub at: Option<Timestamp>,
 }
 
+impl End {
+    /// Whether the runtime found the container gone after the restart of its node. Its log then
+    /// explains nothing.
+    pub fn is_with_node(&self) -> bool {
+        self.reason == "Unknown"
+    }
+}
+
 /// The last lines of a container; of one that keeps crashing, those before it terminated.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]

@@ -178,7 +178,7 @@ fn a_broken_database_at_80_columns() {
               - bring the node back
 
     WARNING   pvc/data-db-3 is orphaned: the StatefulSet has ordinals 0-2
-              db-3 would start with this old data after a scale-up
+              after a scale-up, db-3 would start with what is on it
               kubectl delete pvc data-db-3 -n shop
     ");
 }
@@ -221,7 +221,7 @@ fn a_broken_database_in_colour() {
               - bring the node back
 
     ^[38;5;136mWARNING   ^[0mpvc/data-db-3 is orphaned: the StatefulSet has ordinals 0-2
-    ^[2m          ^[0m^[2mdb-3 would start with this old data after a scale-up^[0m
+    ^[2m          ^[0m^[2mafter a scale-up, db-3 would start with what is on it^[0m
               ^[38;5;32mkubectl delete pvc data-db-3 -n shop^[0m
     ");
 }
@@ -259,7 +259,7 @@ fn a_broken_database_with_everything() {
               - bring the node back
 
     WARNING   pvc/data-db-3 is orphaned: the StatefulSet has ordinals 0-2 [pvc-orphaned]
-              db-3 would start with this old data after a scale-up
+              after a scale-up, db-3 would start with what is on it
               kubectl delete pvc data-db-3 -n shop
     ");
 }

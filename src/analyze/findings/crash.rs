@@ -43,6 +43,9 @@ fn has_just_failed<'a>(index: &Index<'a>, pod: &'a Pod, container: &ContainerSta
     else {
         return false;
     };
+    if end.is_with_node() {
+        return false;
+    }
     if end.exit_code == 0 && killing_probe(index, pod, container).is_none() {
         return false;
     }

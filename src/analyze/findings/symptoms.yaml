@@ -757,7 +757,7 @@
   options:
     - if the other nodes have all queues, run `rabbitmqctl forget_cluster_node` there, and start this one empty
 - engines: [rabbitmq]
-  texts: [invalid challenge reply, erlang cookie]
+  texts: [invalid challenge reply, check the erlang cookie, erlang cookie is identical]
   cause: has another Erlang cookie than the other nodes
   options:
     - put the previous cookie into the Secret

@@ -183,7 +183,7 @@ fn deleting_an_orphaned_pvc_is_suggested_if_the_data_is_replicated() {
     assert_eq!(commands(&finding), ["kubectl delete pvc data-db-3 -n shop"]);
     assert_eq!(
         finding.why,
-        "db-3 would start with this old data after a scale-up"
+        "after a scale-up, db-3 would start with what is on it"
     );
     let action =
         "only if this data is not needed, delete the PVC and the data on its volume permanently";

@@ -334,6 +334,14 @@ fn nodes_without_pod(view: &ClusterView<'_>) -> Known<Vec<String>> {
             )
         })
         .collect();
+    let is_unidentified =
+        |probed: &&ProbedPod<'_>| probed.server().is_none() && view.node_of(probed).is_none();
+    let unidentified = view.probed_pods.iter().filter(is_unidentified).count();
+    if (1..=unidentified).contains(&named.len()) {
+        return Known::unknown(
+            "a pod that does not respond may be a failing node with a new address",
+        );
+    }
     Known::Value(named.into_iter().collect())
 }
 

@@ -71,8 +71,8 @@ pub struct Session {
     pub argv: Vec<String>,
 }
 
-/// Runs the user's words, or without any the engine's client; `None` if they name no program and no
-/// client is known.
+/// Runs the user's words, or without any the engine's client, or else a shell; `None` if they are
+/// flags for a client that is not known.
 pub fn open(situation: &Situation<'_>, member: &PodName, words: &[String]) -> Option<Session> {
     let container = situation.container_of(member);
     let set = situation.set_of(member.as_str());
@@ -80,6 +80,7 @@ pub fn open(situation: &Situation<'_>, member: &PodName, words: &[String]) -> Op
     let argv = match situation.engine.exec_command(set, &container, words) {
         Some(argv) => argv,
         None if is_program => words.to_vec(),
+        None if words.is_empty() => vec!["sh".to_owned()],
         None => return None,
     };
     let role = situation.topology.role_word(member).map(str::to_owned);

@@ -108,16 +108,19 @@ impl Watch {
         self.obstructed_since = None;
         let pods = awaited.iter().filter_map(|need| need.delayed_pod(snapshot));
         let mut objects = Vec::new();
+        let mut scheduled = Vec::new();
         for pod in pods {
             objects.push(&pod.meta.uid);
+            scheduled.extend(pod.node.is_some().then_some(&pod.meta.uid));
             objects.extend(claims_of(snapshot, pod).map(|claim| &claim.meta.uid));
         }
         if awaited.iter().any(|need| need.lacks_pod(snapshot)) {
             objects.extend(snapshot.workloads.iter().map(|set| &set.meta.uid));
         }
         let warning = last_warning(snapshot, |event| {
+            let is_over = event.reason == "FailedScheduling" && scheduled.contains(&&event.uid);
             // A run reports its own stop as a warning about the StatefulSet.
-            objects.contains(&&event.uid) && event.reason != "Stopped"
+            objects.contains(&&event.uid) && event.reason != "Stopped" && !is_over
         })?;
         Some(Delay::Explained(describe(warning)))
     }

@@ -133,7 +133,7 @@ pub(crate) fn broken() -> Report {
             "is orphaned",
         )
         .evidence("the StatefulSet has ordinals 0-2")
-        .why("db-3 would start with this old data after a scale-up")
+        .why("after a scale-up, db-3 would start with what is on it")
         .next(Command::change(
             &"shop".into(),
             Change::DeleteClaims(vec!["data-db-3".into()]),

@@ -103,8 +103,9 @@ pub(crate) fn find(
             .map(|orphaned| context.workload.pod_name(orphaned.ordinal).0)
             .unique();
         format!(
-            "{} would start with {old} after a scale-up",
-            names::list(&pods.collect_vec())
+            "after a scale-up, {} would start with what is on {}",
+            names::list(&pods.collect_vec()),
+            if orphaned.len() == 1 { "it" } else { "them" }
         )
     };
     let finding = Finding::sentence(

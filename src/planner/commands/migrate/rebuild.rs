@@ -345,7 +345,7 @@ fn replace_running(
     swap.undo.requires_if_finished.extend(old_volumes);
     if relocation.may_have_diverged || may_change_role {
         let why = format!(
-            "{pod} was no working replica when it was rebuilt: on its old volume, it may start as \
+            "{pod} was no exact replica when it was rebuilt: on its old volume, it may start as \
              a second primary"
         );
         swap.undo.risks.push((Rule::OldRole, why));
