@@ -299,7 +299,7 @@ impl std::fmt::Display for Goal {
                 let word = if *failover { "failover" } else { "promote" };
                 match from {
                     Some(from) => write!(f, "{word} {from} -> {to}"),
-                    None => write!(f, "{word} {to}"),
+                    None => write!(f, "repair replication from {to}"),
                 }
             }
             Self::Migrate {

@@ -69,6 +69,19 @@ fn no_primary_is_guessed() {
 }
 
 #[test]
+fn an_engine_without_a_client_gets_a_shell_if_its_image_has_one() {
+    let scene = Scene::new("mq", "rabbitmq:4", 1);
+    assert!(
+        exec(&scene, "mq-0")
+            .expect_exit(3)
+            .stdout
+            .ends_with("-- sh ")
+    );
+    let scene = Scene::new("kv", "quay.io/coreos/etcd:v3.5.21", 1);
+    assert!(exec(&scene, "kv-0").expect_exit(2).contains("-- COMMAND"));
+}
+
+#[test]
 fn an_unknown_engine_needs_a_command_which_runs_without_a_shell() {
     let scene = Scene::in_namespace("shop");
     scene.add_stateful_set("q", "busybox:1.37", 1);

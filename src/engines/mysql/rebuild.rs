@@ -280,10 +280,11 @@ fn clone(
              user in MYSQL_REPLICATION_USER or MARIADB_REPLICATION_USER, or else as root"
         )
     });
-    // Its start script is that of its own StatefulSet, and runs as for a replica.
-    let alike = responding()
-        .filter(|(member, _)| request.workload.ordinal_of(&member.pod.name).is_some())
-        .min_by_key(|(member, _)| is_primary(member));
+    // Best is a replica with the same start script. After an exchange, the primary has its files.
+    let alike = responding().min_by_key(|(member, _)| {
+        let ordinal = request.workload.ordinal_of(&member.pod.name);
+        (ordinal.is_none(), is_primary(member))
+    });
     let markers = alike.map_or(&[][..], |(_, server)| &server.markers);
     let mut rebuild = Rebuild {
         note,

@@ -1,6 +1,6 @@
 //! The member and the command of `exec`.
 
-use crate::model::{ContainerName, Known, Member, PodName, Role};
+use crate::model::{ContainerName, Known, Member, PodName, Role, Script};
 use crate::phrase::few;
 use crate::planner::Situation;
 
@@ -71,8 +71,17 @@ pub struct Session {
     pub argv: Vec<String>,
 }
 
-/// Runs the user's words, or without any the engine's client, or else a shell; `None` if they are
-/// flags for a client that is not known.
+/// Whether the image is known to have a shell: the probes of its engine are scripts.
+fn has_shell(situation: &Situation<'_>, member: &PodName, container: &ContainerName) -> bool {
+    let set = situation.set_of(member.as_str());
+    situation.pod(member).is_some_and(|pod| {
+        let probes = (situation.engine.probes)(set, pod, container);
+        probes.iter().any(|probe| Script::of(&probe.argv).is_some())
+    })
+}
+
+/// Runs the user's words, or without any the engine's client, or else a shell; `None` if they name
+/// no program and neither is known.
 pub fn open(situation: &Situation<'_>, member: &PodName, words: &[String]) -> Option<Session> {
     let container = situation.container_of(member);
     let set = situation.set_of(member.as_str());
@@ -80,7 +89,9 @@ pub fn open(situation: &Situation<'_>, member: &PodName, words: &[String]) -> Op
     let argv = match situation.engine.exec_command(set, &container, words) {
         Some(argv) => argv,
         None if is_program => words.to_vec(),
-        None if words.is_empty() => vec!["sh".to_owned()],
+        None if words.is_empty() && has_shell(situation, member, &container) => {
+            vec!["sh".to_owned()]
+        }
         None => return None,
     };
     let role = situation.topology.role_word(member).map(str::to_owned);

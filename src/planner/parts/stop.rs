@@ -325,6 +325,7 @@ fn for_refusal(row: &Row, objection: Objection) -> Objection {
              `replicaof` in its configuration)"
                 .into(),
         ),
+        Rule::Ephemeral => Some("`status` shows how to move the data to a PVC".into()),
         Rule::LowerOrdinals => Some("repair the members from the lowest ordinal".into()),
         Rule::FormerPrimary => Some("override only if it was a replica when it went down".into()),
         _ => None,

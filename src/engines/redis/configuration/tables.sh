@@ -38,6 +38,9 @@ is_from_earlier_container() {
   # shellcheck disable=SC3013 # dash, bash and BusyBox have it
   [ "$written" -gt "$initialized_seconds" ] && [ /dev -nt "$1" ]
 }
+# Whether the file $1 may differ from that of a new pod. A ConfigMap can have the mark of CONFIG REWRITE too.
+# Only a probe is told when the init containers have ended.
+may_be_changed() { [ -z "${initialized_seconds+known}" ] || is_edited "$1" || is_from_earlier_container "$1"; }
 # Sets $name to the name under which the tables have the setting $1.
 resolve_alias() {
   name=$1
@@ -55,7 +58,7 @@ declare_directive() {
     previous_file=$file place=template
     if is_on_volume "$file"; then
       place=volume
-    elif [ -n "$config" ] && [ -w "$file" ] && has_line "$directives" "$file rewritten"; then
+    elif [ -n "$config" ] && [ -w "$file" ] && has_line "$directives" "$file rewritten" && may_be_changed "$file"; then
       place=memory
       # A restart of the container resets the statistics, but keeps a file in an emptyDir.
       is_edited "$file" || has_started_rewritten=yes

@@ -11,9 +11,9 @@ use crate::plan::{
 };
 use crate::planner::Situation;
 use crate::planner::parts::fence::REQUEST_TIMEOUT;
-use crate::planner::parts::helper;
 use crate::planner::parts::members::member_server;
 use crate::planner::parts::objections::node_off_unconfirmed;
+use crate::planner::parts::{helper, stop};
 
 /// Returns the probe that measures the unreplicated data of the old primary, and the pod to run it
 /// in.
@@ -264,6 +264,7 @@ pub(super) fn alternatives(
         .node
         .as_ref()
         .is_some_and(|node| situation.node(node).is_some())
+        && stop::check_restart(situation, pod).is_none()
     {
         notes.push(text!(
             "instead, to lose nothing, start {pod} on another node; writes wait for its volume and \
