@@ -61,3 +61,21 @@ fn postgresql_in_two_statefulsets_is_switched_over_and_scaled_down_as_one_databa
          the last standby",
     );
 }
+
+#[test]
+fn a_member_that_is_down_is_cloned_into_the_directory_of_its_own_statefulset() {
+    let namespace = Namespace::new("two-directories");
+    let manifest = with_read_set(&workload("postgres"));
+    let (first, read_set) = manifest.rsplit_once("---\n").expect("two StatefulSets");
+    let read_set = read_set.replace("data/pgdata", "data/other");
+    namespace.start(&format!("{first}---\n{read_set}"), "db-read", 2);
+    namespace.job("promote db --to db-read-0");
+
+    let damage = "rm /var/lib/postgresql/data/pgdata/global/pg_control";
+    namespace.exec("db-0", &["sh", "-c", damage]).ok();
+    namespace.kubectl(&["delete", "pod", "db-0"]).ok();
+    namespace.until_found("db", "pod-restarting");
+    namespace.job("rebuild db-0");
+    let directories = namespace.exec("db-0", &["ls", "/var/lib/postgresql/data"]);
+    assert_eq!(directories.ok().trim(), "pgdata");
+}

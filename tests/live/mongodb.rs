@@ -36,13 +36,16 @@ pub(crate) struct ReplicaSet {
 
 impl ReplicaSet {
     pub(crate) fn start(version: &str, test: &str) -> Self {
-        let manifest = manifest(version);
+        Self::start_with(version, test, &manifest(version))
+    }
+
+    fn start_with(version: &str, test: &str, manifest: &str) -> Self {
         let shell = if version == "8.0" { "mongosh" } else { "mongo" };
         let set = Self {
             namespace: Namespace::new(&format!("mongo-{test}")),
             shell,
         };
-        set.namespace.start(&manifest, "mongo", 3);
+        set.namespace.start(manifest, "mongo", 3);
         set.until_healthy(3);
         let uri = "mongodb://root:not-a-secret@mongo-0.mongo,mongo-1.mongo,mongo-2.mongo/\
                    shop?replicaSet=shop&authSource=admin";
@@ -231,6 +234,19 @@ fn the_old_shell_of_mongodb_is_enough() {
         restart(&set.namespace, "mongo", &["mongo"]).contains("switchover from mongo-0 to mongo-1")
     );
     life_cycle(&set);
+}
+
+/// A script has created the users, and no variable has a password.
+#[test]
+fn the_key_file_of_mongodb_is_enough_to_log_in() {
+    for version in ["4.2", "8.0"] {
+        let manifest = manifest(version).replace("MONGO_INITDB_ROOT", "UNUSED");
+        let set = ReplicaSet::start_with(version, &format!("key-{}", &version[..1]), &manifest);
+        set.run("restart mongo");
+        set.assert_has_every_write("mongo-0");
+        let count = ["mongo", "--", "--eval", "print(rs.conf().members.length)"];
+        assert_eq!(set.namespace.console(&count).trim(), "3");
+    }
 }
 
 /// The shell of 4.2 reads the settings from the arguments of the server, and mongosh from its file.

@@ -8,6 +8,10 @@ password=$(env_or_file MONGO_INITDB_ROOT_PASSWORD MONGODB_ROOT_PASSWORD) databas
 if [ -z "$password" ]; then
   user=$(env_or_file MONGODB_CLUSTER_MONITOR_USER) password=$(env_or_file MONGODB_CLUSTER_MONITOR_PASSWORD)
 fi
+# Where a script has created the users, the pod has only the key with which members log in to each other.
+if [ -z "$password" ] && [ -r "$key_file" ]; then
+  user=__system password=$(tr -d '[:space:]' <"$key_file") database=local
+fi
 case $client in mongosh) client_mib=160 ;; *) client_mib=48 ;; esac
 run_client() {
   # With --nodb, mongosh accepts no flag for a connection, and the old shell reads no file from a connection string.

@@ -1,9 +1,4 @@
 # Queries the local member.
-# The MongoDB Community Operator mounts only the key with which members log in to each other. It is used only to read.
-key_file=/var/lib/mongodb-mms-automation/authentication/keyfile
-if [ -z "$password" ] && [ -r "$key_file" ]; then
-  user=__system password=$(tr -d '[:space:]' <"$key_file") database=local
-fi
 if [ "${first_login-}" = rejected ]; then password=; fi
 # shellcheck disable=SC2016 # JavaScript
 output=$(evaluate '

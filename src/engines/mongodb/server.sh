@@ -1,7 +1,9 @@
-# Finds how the server of this container is reached, from its arguments and its configuration file. Sets $port, and if it requires TLS
+# Finds how the server of this container is reached, from its arguments and its configuration file. Sets $port, $key_file, and if it requires TLS
 # $tls_flags for a shell, and $tls_query for a connection string. Its certificate need not name the loopback address.
 port=${MONGODB_PORT_NUMBER:-27017} tls_flags='' tls_query=''
 tls_mode='' tls_authority='' tls_certificate='' tls_member_certificate='' configuration=''
+# The MongoDB Community Operator has it here.
+key_file=/var/lib/mongodb-mms-automation/authentication/keyfile
 take_option() { # NAME VALUE
   case $1 in
     --port | port:) case $2 in '' | *[!0-9]*) ;; *) port=$2 ;; esac ;;
@@ -10,6 +12,7 @@ take_option() { # NAME VALUE
     --tlsCAFile | --sslCAFile | CAFile:) tls_authority=$2 ;;
     --tlsCertificateKeyFile | --sslPEMKeyFile | certificateKeyFile: | PEMKeyFile:) tls_certificate=$2 ;;
     --tlsClusterFile | --sslClusterFile | clusterFile:) tls_member_certificate=$2 ;;
+    --keyFile | keyFile:) key_file=$2 ;;
     --config | -f) configuration=$2 ;;
   esac
 }

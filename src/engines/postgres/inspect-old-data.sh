@@ -1,6 +1,8 @@
 # Runs in a helper pod, and only reads. Fails unless $dir is the data directory of a standby that can catch up with a primary.
 # $input_file has the output of `oldest-wal.sh` from that primary.
 input_file=$1 dir=$2
+# $dir is that of another member, whose StatefulSet may set another PGDATA.
+if [ ! -e "$dir/PG_VERSION" ] && [ -e "${PGDATA-}/PG_VERSION" ]; then dir=$PGDATA; fi
 
 export LC_ALL=C
 wait_for_input "$input_file"

@@ -12,7 +12,9 @@ shift 5
 export LC_ALL=C
 unset PGOPTIONS
 wait_for_input "$input_file"
-read -r encoded_conninfo encoded_wal_dir <"$input_file" || [ -n "$encoded_conninfo" ]
+read -r encoded_conninfo directory_origin encoded_wal_dir <"$input_file" || [ -n "$encoded_conninfo" ]
+# $dir is that of another member, whose StatefulSet may set another PGDATA.
+if [ "$directory_origin" = variable ] && [ -n "${PGDATA-}" ]; then dir=${PGDATA%/}; fi
 from_hex "$encoded_wal_dir"
 source_wal_dir=$decoded
 from_hex "$encoded_conninfo"

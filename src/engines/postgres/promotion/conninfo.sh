@@ -1,6 +1,7 @@
 # Returns the primary_conninfo for a standby of this new primary, based on this server's previous
 # primary_conninfo. The checkpoint is for pg_rewind, which reads the source server's latest
-# checkpoint. If pg_wal is a link, its target is returned as a second word.
+# checkpoint. The second word tells whether PGDATA names the data directory. If pg_wal is a link, its
+# target is the third.
 primary_host=$1 primary_port=$2 standby_name=$3
 
 quote() { VALUE=$1 secret_sql <<'END'
@@ -42,6 +43,9 @@ if [ -n "$secret" ]; then
 fi
 conninfo=$(rewrite_conninfo "$current" "host='$primary_host' hostaddr='' port='$primary_port' application_name='$standby_name'")
 if [ -z "$conninfo" ]; then failed "primary_conninfo is empty, a URI, or too long to be changed"; fi
-encoded=$(to_hex "$conninfo")
+# The other member may have another PGDATA. It counts only if the start script honours that variable.
+# shellcheck disable=SC3013 # dash, bash and BusyBox have it
+if [ "$dir" -ef "${PGDATA-}" ]; then origin=variable; else origin=other; fi
+encoded="$(to_hex "$conninfo") $origin"
 if [ -L "$dir/pg_wal" ]; then encoded="$encoded $(to_hex "$(readlink -f "$dir/pg_wal")")"; fi
 ok "$encoded"

@@ -2,6 +2,8 @@
 # $accepted_bytes of WAL that the candidate lacks. $input_file has the output of `wal-end.sh` from
 # the candidate.
 input_file=$1 dir=$2 candidate_timeline=$3 accepted_bytes=$4
+# $dir is that of another member, whose StatefulSet may set another PGDATA.
+if [ ! -e "$dir/PG_VERSION" ] && [ -e "${PGDATA-}/PG_VERSION" ]; then dir=$PGDATA; fi
 
 export LC_ALL=C
 wait_for_input "$input_file"

@@ -198,8 +198,9 @@ impl Blueprint<'_> {
             .map_or(needed, |limit| limit.clamp(READER_MEMORY, needed));
         limits.insert("memory".to_owned(), json!(memory.to_string()));
 
+        // A node whose CPU is fully requested is a reason to migrate, and must admit this pod.
         container["resources"] = json!({
-            "requests": {"cpu": "10m", "memory": READER_MEMORY.to_string()},
+            "requests": {"cpu": "0", "memory": READER_MEMORY.to_string()},
             "limits": limits,
         });
         Ok(Map::from_iter([
