@@ -317,6 +317,18 @@ fn an_inactive_slot_retains_wal() {
 }
 
 #[test]
+fn the_last_connection_of_a_removed_replica_is_no_member() {
+    let is_reported = |host: &str| {
+        let mut cluster = TestCluster::healthy();
+        cluster.topology.authority = crate::model::Authority::DataDirectory;
+        cluster.topology.members_without_pod = Known::Value(vec![format!("server 9 ({host})")]);
+        cluster.has_finding(Code::MemberWithoutPod)
+    };
+    assert!(!is_reported("db-3.db.shop.svc"));
+    assert!(is_reported("db-3.db.other.svc") && is_reported("copy-3.db.shop.svc"));
+}
+
+#[test]
 fn members_without_pod_and_pods_without_member_are_reported() {
     let non_member = TestCluster::with(|cluster| {
         cluster.topology.members_without_pod = Known::Value(vec!["db-9".to_owned()]);

@@ -14,7 +14,7 @@ use crate::analyze::facts::leadership::{
 use crate::analyze::{Criteria, names};
 use crate::model::{
     Code, DATABASE_ANNOTATION, Finding, Form, Member, Request, Resource, Role, Severity, Topology,
-    Variant, Wording,
+    Variant, Wording, Workload, is_at,
 };
 use crate::phrase;
 
@@ -602,6 +602,22 @@ impl ReplicationCheck<'_, '_> {
         );
     }
 
+    /// Whether a listed replica has the DNS name of a pod that was scaled away. A primary keeps
+    /// such a connection until TCP gives up, and nothing depends on it.
+    fn is_removed_replica(&self, name: &str) -> bool {
+        let is_removed = |host: &str, set: &Workload| {
+            host.split_once('.').is_some_and(|(pod, _)| {
+                let ordinal = set.ordinal_of(pod);
+                is_at(&set.meta.namespace, pod, None, host)
+                    && ordinal.is_some_and(|ordinal| !set.ordinals().contains(&ordinal))
+            })
+        };
+        let mut words = name.split([' ', '(', ')']);
+        let sets = || self.database.sets.iter().map(|set| set.workload);
+        self.topology.has_manual_roles()
+            && words.any(|word| sets().any(|set| is_removed(word, set)))
+    }
+
     fn check_membership(&self, findings: &mut Vec<Finding>) {
         // In a split cluster, the member list is that of one side.
         let without_pod = self
@@ -610,6 +626,9 @@ impl ReplicationCheck<'_, '_> {
             .value()
             .filter(|_| !self.topology.has_several_clusters());
         for name in without_pod.into_iter().flatten() {
+            if self.is_removed_replica(name) {
+                continue;
+            }
             let finding = self
                 .workload_finding(
                     Severity::Warning,
