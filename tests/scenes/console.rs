@@ -71,6 +71,7 @@ fn no_primary_is_guessed() {
 #[test]
 fn an_engine_without_a_client_gets_a_shell_if_its_image_has_one() {
     let scene = Scene::new("mq", "rabbitmq:4", 1);
+    scene.exec(|_, _| fails("no response"));
     assert!(
         exec(&scene, "mq-0")
             .expect_exit(3)
@@ -78,6 +79,7 @@ fn an_engine_without_a_client_gets_a_shell_if_its_image_has_one() {
             .ends_with("-- sh ")
     );
     let scene = Scene::new("kv", "quay.io/coreos/etcd:v3.5.21", 1);
+    scene.exec(|_, _| fails("no response"));
     assert!(exec(&scene, "kv-0").expect_exit(2).contains("-- COMMAND"));
 }
 

@@ -1,6 +1,6 @@
 //! MySQL and MariaDB: switchover, failover, rejoin of a failed primary.
 
-use kubectl_stateful::engine::SwitchoverPath;
+use kubectl_stateful::engine::{Promotion, SwitchoverDetails, SwitchoverPath};
 use kubectl_stateful::model::{Code, Known, Outcome};
 use kubectl_stateful::plan::{Effect, Undo};
 
@@ -106,9 +106,22 @@ fn rows(set: &StatefulSet, ordinal: usize) -> String {
     sql(set, ordinal, "SELECT count(*) FROM shop.written")
 }
 
+/// The switchover from member 0 to 1. A run sends its pause as one phase; here, the steps before
+/// the promotion itself are in `fence`, so that a test can act between the two.
+pub(crate) fn switchover_in_stages(set: &StatefulSet) -> Promotion<SwitchoverDetails> {
+    let mut promotion = set.plan_switchover(0, 1, SwitchoverPath::Safe);
+    let first_final = promotion
+        .promote
+        .iter()
+        .position(|step| step.undo.is_final());
+    let reversible = promotion.promote.drain(..first_final.expect("a promotion"));
+    promotion.fence.extend(reversible);
+    promotion
+}
+
 fn switchover(fixture: &'static Fixture) {
     let set = start_with_data(fixture);
-    let promotion = set.plan_switchover(0, 1, SwitchoverPath::Safe);
+    let promotion = switchover_in_stages(&set);
     let preparation = || promotion.before.iter().chain(&promotion.fence);
     set.run_steps(preparation());
     set.undo(preparation());
@@ -133,7 +146,7 @@ fn switchover_of_mariadb_loses_no_data_and_can_be_undone() {
 fn a_compromised_candidate_runs_no_command_on_the_primary() {
     for fixture in [&MYSQL, &MARIADB] {
         let set = start_with_data(fixture);
-        let promotion = set.plan_switchover(0, 1, SwitchoverPath::Safe);
+        let promotion = switchover_in_stages(&set);
         let steps = promotion
             .before
             .iter()
@@ -198,7 +211,7 @@ fn switchover_ignores_client_warnings() {
 #[test]
 fn failed_fence_leaves_the_primary_writable() {
     let set = start_with_data(&MYSQL);
-    let promotion = set.plan_switchover(0, 1, SwitchoverPath::Safe);
+    let promotion = switchover_in_stages(&set);
     let hold = "MYSQL_PWD=$MYSQL_ROOT_PASSWORD exec mysql -u root -e 'LOCK TABLES shop.written \
                 WRITE; SELECT SLEEP(30)'";
     let _lock_holder = set.pods[0].spawn(
@@ -250,7 +263,7 @@ fn has_session(set: &StatefulSet, ordinal: usize) -> bool {
 fn clients_that_reconnect_to_the_old_primary_cannot_write_and_are_disconnected() {
     for fixture in [&MYSQL, &MARIADB] {
         let set = start_with_data(fixture);
-        let promotion = set.plan_switchover(0, 1, SwitchoverPath::Safe);
+        let promotion = switchover_in_stages(&set);
         let write = |ordinal| try_sql(&set, ordinal, "INSERT INTO shop.written VALUES (4)");
         set.run_steps(promotion.before.iter().chain(&promotion.fence));
         write(0).unwrap_err();
@@ -282,7 +295,7 @@ fn clients_that_reconnect_to_the_old_primary_cannot_write_and_are_disconnected()
 #[test]
 fn mariadb_stays_read_only_for_root_while_short_sessions_keep_coming() {
     let set = start_with_data(&MARIADB);
-    let promotion = set.plan_switchover(0, 1, SwitchoverPath::Safe);
+    let promotion = switchover_in_stages(&set);
     set.run_steps(
         promotion
             .before
@@ -308,7 +321,7 @@ fn mariadb_stays_read_only_for_root_while_short_sessions_keep_coming() {
 #[test]
 fn the_fence_of_mariadb_ends_a_session_that_is_still_logging_in() {
     let set = start_with_data(&MARIADB);
-    let promotion = set.plan_switchover(0, 1, SwitchoverPath::Safe);
+    let promotion = switchover_in_stages(&set);
     let client = [
         "bash",
         "-c",
@@ -340,7 +353,7 @@ fn the_fence_of_mariadb_ends_a_session_that_is_still_logging_in() {
 #[test]
 fn a_promotion_that_hangs_does_not_continue_after_its_undo() {
     let set = start_with_data(&MARIADB);
-    let promotion = set.plan_switchover(0, 1, SwitchoverPath::Safe);
+    let promotion = switchover_in_stages(&set);
     let steps = || promotion.before.iter().chain(&promotion.fence);
     set.run_steps(steps());
     let Effect::Command { operation, .. } = &promotion.promote[0].effect else {
@@ -363,7 +376,7 @@ fn a_promotion_that_hangs_does_not_continue_after_its_undo() {
 fn a_write_that_overrides_the_fence_of_mariadb_is_reported() {
     let set = start_with_data(&MARIADB);
     let _pool = open_session(&set, 0);
-    let promotion = set.plan_switchover(0, 1, SwitchoverPath::Safe);
+    let promotion = switchover_in_stages(&set);
     assert!(
         promotion.notes[0]
             .without_flags()
@@ -396,7 +409,7 @@ fn a_write_that_overrides_the_fence_of_mariadb_is_reported() {
 #[test]
 fn a_restart_of_the_fenced_mariadb_primary_stops_the_switchover() {
     let mut set = start_with_data(&MARIADB);
-    let promotion = set.plan_switchover(0, 1, SwitchoverPath::Safe);
+    let promotion = switchover_in_stages(&set);
     set.run_steps(promotion.before.iter().chain(&promotion.fence));
     set.restart(0);
     eventually("the restart", || try_sql(&set, 0, "SELECT 1"));
@@ -476,7 +489,7 @@ fn errant_transactions_are_found_after_the_primary_has_written_more() {
 #[test]
 fn failed_promotion_can_be_undone() {
     let set = start_with_data(&MYSQL);
-    let promotion = set.plan_switchover(0, 1, SwitchoverPath::Safe);
+    let promotion = switchover_in_stages(&set);
     set.run_steps(promotion.before.iter().chain(&promotion.fence));
     set.pods[1].sh("cd /var/lib/mysql; /busybox/bin/mount --bind mysqld-auto.cnf mysqld-auto.cnf");
     set.apply(&promotion.promote[0].effect).unwrap_err();

@@ -5,7 +5,7 @@ use kubectl_stateful::engine::SwitchoverPath;
 use kubectl_stateful::model::{Applies, EntryKey, Place, entry_names};
 use kubectl_stateful::phrase::Flags;
 
-use super::mysql::{MARIADB, MYSQL, sql, start_with_data};
+use super::mysql::{MARIADB, MYSQL, sql, start_with_data, switchover_in_stages};
 use super::set::StatefulSet;
 
 fn differences(set: &StatefulSet) -> Vec<String> {
@@ -186,7 +186,7 @@ fn events_move_unchanged_and_without_transactions_and_a_failover_prints_their_co
         let events = sql(&set, 0, enabled);
         let history = sql(&set, 0, gtids);
 
-        let promotion = set.plan_switchover(0, 1, SwitchoverPath::Safe);
+        let promotion = switchover_in_stages(&set);
         let preparation = || promotion.before.iter().chain(&promotion.fence);
         set.run_steps(preparation());
         set.undo(preparation());

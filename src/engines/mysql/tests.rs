@@ -762,7 +762,7 @@ fn a_member_with_replicas_or_errant_transactions_is_not_removed() {
             .iter()
             .map(|one| one.rule.code())
             .collect::<Vec<_>>(),
-        ["history"]
+        ["diverged"]
     );
 }
 
