@@ -250,16 +250,7 @@ fn a_new_node_with_a_cluster_of_its_own_has_not_joined() {
         (_, ["rabbitmq"]) => prints(status(&node(&call.pod), &[node("mq-0"), node("mq-1")], &[])),
         _ => prints(one_queue("orders", &node("mq-0"))),
     });
-    let up = [
-        "scale-up",
-        "mq",
-        "--by",
-        "1",
-        "--unverified",
-        "--yes",
-        "--timeout",
-        "3s",
-    ];
+    let up = ["scale-up", "mq", "--by", "1", "--yes", "--timeout", "3s"];
     assert!(
         scene
             .run(&up)

@@ -12,12 +12,16 @@ use crate::plan::{AppliedWhen, Check, SetHas, Step, Undo, When};
 
 pub(super) fn addition(answers: &ProbeAnswers<'_>, request: &AdditionRequest<'_>) -> Addition {
     // A removed node was reset. One that was down at its removal does not start, and the run ends.
-    let addition = Addition::by_discovery(answers, OldVolume::CatchesUp);
+    let mut addition = Addition::by_discovery(answers, OldVolume::CatchesUp);
+    // Nodes may have been joined by hand.
+    let probed_pods = read_pods(answers.pods, answers.outputs);
+    addition.is_known_to_join &= probed_pods
+        .iter()
+        .any(|probed| probed.details.discovers_peers);
     if request.added_before > 0 {
         return addition;
     }
 
-    let probed_pods = read_pods(answers.pods, answers.outputs);
     let reported = request.servers.iter().find_map(|server| {
         let probed = probed_pods.named(server.pod.name.as_str())?;
         let (node, _) = probed.server()?;

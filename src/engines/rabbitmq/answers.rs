@@ -212,6 +212,8 @@ pub(super) struct Details {
     pub(super) queues: Result<Vec<Queue>, String>,
     /// Whether the pod is ready, but its probe did not end: the node may serve clients.
     pub(super) is_unreachable: bool,
+    /// Whether one of the usual configuration files enables peer discovery.
+    pub(super) discovers_peers: bool,
 }
 
 pub(super) fn read_pods<'a>(pods: &[&'a Pod], outputs: &[&ProbeOutput]) -> ProbedPods<'a> {
@@ -224,6 +226,8 @@ pub(super) fn read_pods<'a>(pods: &[&'a Pod], outputs: &[&ProbeOutput]) -> Probe
         Details {
             queues: queues(outputs, pod),
             is_unreachable: pod.is_ready() && outputs.iter().any(has_failed),
+            discovers_peers: Sections::read(outputs, pod, STATUS)
+                .is_ok_and(|sections| sections.text("discovery").is_ok()),
         }
     })
 }

@@ -14,6 +14,10 @@ if [ "$probe_id" = rabbitmq-queues ]; then
         end].' || exit
 else
   print_section status tool rabbitmqctl -q cluster_status --formatter json || exit
+  main_file=${RABBITMQ_CONFIG_FILE:-/etc/rabbitmq/rabbitmq}
+  backend=$(cat "${main_file%.conf}.conf" /etc/rabbitmq/conf.d/*.conf /opt/bitnami/rabbitmq/etc/rabbitmq/*.conf 2>/dev/null |
+    lines_like '*cluster_formation.peer_discovery_backend*' | lines_like '[!#]*') || true
+  if [ -n "$backend" ]; then printf '# discovery\nconfigured\n'; fi
   printf '# node\n%s\n' "${RABBITMQ_NODENAME:-${RABBITMQ_NODE_NAME:-rabbit@$(hostname)}}"
 fi
 echo '# end'
