@@ -320,7 +320,11 @@ fn a_failover_works_when_the_cluster_does_not_promote_a_replica() {
         let output = valkey("shard-0", &["SET", "{bar}", "kept"]);
         if output == "OK" { Ok(()) } else { Err(output) }
     });
-    assert_eq!(valkey("shard-0", &["WAIT", "1", "5000"]), "1");
+    // WAIT covers only the writes of its own connection.
+    eventually("the key on the replica", || {
+        let keys = valkey(&second, &["DBSIZE"]);
+        if keys == "1" { Ok(()) } else { Err(keys) }
+    });
     freeze(&namespace, "shard-0", |name, _| name == "valkey-server");
     let words = ["failover from shard-0 to", "(CLUSTER FAILOVER FORCE)"];
     assert_exits(
