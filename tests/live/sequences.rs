@@ -82,7 +82,8 @@ fn interrupted_failovers_and_migrations_of_postgresql_have_a_way_out() {
 
     db.with_unresponsive(&primary, || db.kill_at(FAILOVER, "replicate from"));
     db.run("undo db --abandon");
-    assert_eq!(db.follow_suggestions(&["run-leftover", "member-fenced"]), 1);
+    // That repair also lets the fenced member rejoin.
+    assert_eq!(db.follow_suggestions(&["run-leftover"]), 1);
     db.assert_healthy("failover abandoned after the promotion, repair");
 
     db.run("promote db --to 0");
