@@ -80,23 +80,10 @@ pub(super) fn note_forbidden_failover(
     let Some(situation) = Situation::new(&snapshot, &report.head.uid, container, criteria) else {
         return;
     };
-    let Some(objection) = planner::check_failover_permitted(&situation) else {
-        return;
-    };
-
-    let mut note = Finding::sentence(
-        Severity::Note,
-        Code::FailoverForbidden,
-        Subject::Set(report.head.name.clone()),
-        "a failover would be refused with your permissions",
-    )
-    .evidence(objection.reason)
-    .why(objection.requirement);
-    if let Some(fix) = objection.fix {
-        note = note.option(fix, None);
+    if let Some(objection) = planner::check_failover_permitted(&situation) {
+        let sentence = "a failover would be refused with your permissions";
+        add_note(report, Code::FailoverForbidden, sentence, objection);
     }
-    let after_causes = report.causes().count();
-    report.findings.insert(after_causes, note.into());
 }
 
 /// Adds a note for each rule that refuses the restart of every member. Most plans stop a member, so
@@ -140,20 +127,26 @@ pub(super) fn note_refused_changes(
     }
 
     for objection in common {
-        let mut note = Finding::sentence(
-            Severity::Note,
+        add_note(
+            report,
             Code::ChangesRefused,
-            Subject::Set(report.head.name.clone()),
             "no member can be restarted",
-        )
+            objection,
+        );
+    }
+}
+
+/// Shows an objection as a note about the StatefulSet, after the causes.
+fn add_note(report: &mut Report, code: Code, sentence: &'static str, objection: Objection) {
+    let subject = Subject::Set(report.head.name.clone());
+    let mut note = Finding::sentence(Severity::Note, code, subject, sentence)
         .evidence(objection.reason)
         .why(objection.requirement);
-        if let Some(fix) = objection.fix {
-            note = note.option(fix, None);
-        }
-        let after_causes = report.causes().count();
-        report.findings.insert(after_causes, note.into());
+    if let Some(fix) = objection.fix {
+        note = note.option(fix, None);
     }
+    let after_causes = report.causes().count();
+    report.findings.insert(after_causes, note.into());
 }
 
 fn judge(command: &str, objections: &[Objection]) -> Verdict {
@@ -256,32 +249,19 @@ impl Proposals<'_> {
         (revert, name)
     }
 
-    fn situation_of(&self, name: &WorkloadName) -> Option<Situation<'_>> {
-        let situation = self.situation(self.set)?;
-        let set = situation.statefulsets().find(|set| set.name() == *name)?;
-        self.situation(&set.meta.uid)
-    }
-
-    /// The `volumeClaimTemplate` that was named, or else the only one.
-    fn claim_template(&self, set: &WorkloadName, named: Option<&String>) -> Option<String> {
-        let situation = self.situation(self.set)?;
-        let set = situation.statefulsets().find(|own| own.name() == *set)?;
-        Some(named.unwrap_or(&set.claim_templates.first()?.name).clone())
-    }
-
     /// The reasons against other volumes for all members of a StatefulSet.
     fn storage_objections(
         &self,
-        set: &WorkloadName,
+        set: &Workload,
         kind: RestartKind,
         volume: &VolumeChange,
     ) -> Option<Vec<Objection>> {
-        let situation = self.situation_of(set)?;
+        let situation = self.situation(&set.meta.uid)?;
         let mut restart = Restart {
             rolling: planner::select_pods(&situation, kind, None, None),
             overrides: Overrides::default(),
         };
-        restart.rolling.storage = Some(StorageChange::new(set.clone(), volume.clone()));
+        restart.rolling.storage = Some(StorageChange::new(set.name(), volume.clone()));
         let actions = match planner::outline(&situation, &restart) {
             Ok(schedule) if kind == RestartKind::Migration => schedule.actions,
             Ok(_) => Vec::new(),
@@ -434,12 +414,13 @@ impl Proposals<'_> {
                 bytes,
                 template,
             } => {
+                let set = situation.statefulsets().find(|set| set.name() == *name)?;
                 let volume = VolumeChange {
-                    template: self.claim_template(name, template.as_ref())?,
+                    template: claim_template(set, template.as_ref())?,
                     bytes: Some(*bytes),
                     class: None,
                 };
-                self.storage_objections(name, RestartKind::Expansion, &volume)
+                self.storage_objections(set, RestartKind::Expansion, &volume)
             }
             Request::MigrateVolumes {
                 set: name,
@@ -447,12 +428,13 @@ impl Proposals<'_> {
                 bytes,
                 template,
             } => {
+                let set = situation.statefulsets().find(|set| set.name() == *name)?;
                 let volume = VolumeChange {
-                    template: self.claim_template(name, template.as_ref())?,
+                    template: claim_template(set, template.as_ref())?,
                     bytes: *bytes,
                     class: class.clone(),
                 };
-                self.storage_objections(name, RestartKind::Migration, &volume)
+                self.storage_objections(set, RestartKind::Migration, &volume)
             }
             // The lack of a copy must not hide the only cure. The command then shows another
             // backup.
@@ -496,6 +478,11 @@ impl Proposals<'_> {
             }
         }
     }
+}
+
+/// The `volumeClaimTemplate` that was named, or else the only one.
+fn claim_template(set: &Workload, named: Option<&String>) -> Option<String> {
+    Some(named.unwrap_or(&set.claim_templates.first()?.name).clone())
 }
 
 fn rollout_objections(situation: &Situation<'_>, restart: &Restart) -> Vec<Objection> {

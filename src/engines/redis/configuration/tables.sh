@@ -39,7 +39,7 @@ is_from_earlier_container() {
   [ "$written" -gt "$initialized_seconds" ] && [ /dev -nt "$1" ]
 }
 # Whether the file $1 may differ from that of a new pod. A ConfigMap can have the mark of CONFIG REWRITE too.
-# Only a probe is told when the init containers have ended.
+# Only a probe has $initialized_seconds.
 may_be_changed() { [ -z "${initialized_seconds+known}" ] || is_edited "$1" || is_from_earlier_container "$1"; }
 # Sets $name to the name under which the tables have the setting $1.
 resolve_alias() {
