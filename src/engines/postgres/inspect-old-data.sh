@@ -1,16 +1,7 @@
 # Runs in a helper pod, and only reads. Fails unless $dir is the data directory of a standby that can catch up with a primary.
 # $input_file has the output of `oldest-wal.sh` from that primary.
-input_file=$1 dir=$2
-# $dir is that of another member, whose StatefulSet may set another PGDATA.
-if [ ! -e "$dir/PG_VERSION" ] && [ -e "${PGDATA-}/PG_VERSION" ]; then dir=$PGDATA; fi
-
-export LC_ALL=C
-wait_for_input "$input_file"
 received=$(tr -cd '0-9A-F ' <"$input_file")
 system=${received% *} oldest=${received#* }
-for bin in /usr/lib/postgresql/*/bin /opt/bitnami/postgresql/bin /usr/pgsql-*/bin; do
-  if [ -x "$bin/pg_controldata" ]; then PATH="$PATH:$bin"; fi
-done
 refuse() { failed "$1; to delete that data and clone the primary, repeat the command with --delete-pvcs"; }
 control=$(pg_controldata -D "$dir") || refuse "the old data cannot be read"
 field() {

@@ -165,12 +165,12 @@ operations! {
     };
     WAL_END = "postgres.wal-end" () => |args| script(include_str!("promotion/wal-end.sh"), args);
     LIMIT_DATA_LOSS = "postgres.limit-data-loss" (Path, Number, Number) => |args| {
-        change_argv(
+        stopped_data_script(
             concat!(
                 include_str!("promotion/wal.sh"),
                 include_str!("promotion/limit-data-loss.sh")
             ),
-            &[&[HELPER_INPUT], args].concat(),
+            args,
         )
     };
     VERIFY_POOLS = "postgres.verify-pools"
@@ -190,7 +190,7 @@ operations! {
     OLDEST_WAL = "postgres.oldest-wal" () => |args| script(include_str!("oldest-wal.sh"), args);
     /// The data directory.
     INSPECT_OLD_DATA = "postgres.inspect-old-data" (Path)
-        => |args| change_argv(include_str!("inspect-old-data.sh"), &[HELPER_INPUT, args[0]]);
+        => |args| stopped_data_script(include_str!("inspect-old-data.sh"), args);
 }
 
 pub(super) const PIPES: &[(Definition, Definition)] = &[
@@ -219,6 +219,12 @@ fn helper_script(text: &str, result: &str, args: &[&str]) -> Vec<String> {
     ];
     let (common, own) = args.split_at(4);
     change_argv(&parts.concat(), &[common, &[HELPER_INPUT], own].concat())
+}
+
+/// A script that only reads the data directory `args[0]` of a stopped member, in a helper pod.
+fn stopped_data_script(text: &str, args: &[&str]) -> Vec<String> {
+    let text = [include_str!("stopped-data.sh"), text].concat();
+    change_argv(&text, &[&[HELPER_INPUT], args].concat())
 }
 
 fn script(text: &str, args: &[&str]) -> Vec<String> {

@@ -3,7 +3,7 @@
 //! A queue with an even number of replicas, as a removal leaves it, survives no more failures than
 //! with one less. So those queues get one. <https://www.rabbitmq.com/docs/quorum-queues>
 
-use super::answers::{Queue, read_pods};
+use super::answers::{NodeReport, Queue, read_pods};
 use super::removal::{REPLICATION_TIMEOUT, grow, is_serving};
 use crate::engine::removal::ClusterAdmin;
 use crate::engine::{Addition, AdditionRequest, OldVolume, ProbeAnswers};
@@ -24,10 +24,9 @@ pub(super) fn addition(answers: &ProbeAnswers<'_>, request: &AdditionRequest<'_>
 
     let reported = request.servers.iter().find_map(|server| {
         let probed = probed_pods.named(server.pod.name.as_str())?;
-        let (node, _) = probed.server()?;
-        Some((server, node, probed.details.queues.as_ref().ok()?))
+        Some((server, NodeReport::of(probed)?))
     });
-    let Some((via, node, queues)) = reported else {
+    let Some((via, NodeReport { node, queues, .. })) = reported else {
         return addition.refuse(Rule::NotRead.unknown("no node lists the queues"));
     };
     if !queues.iter().any(has_even_replicas) {

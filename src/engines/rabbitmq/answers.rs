@@ -216,6 +216,27 @@ pub(super) struct Details {
     pub(super) discovers_peers: bool,
 }
 
+/// The answer of a node that has reported both the cluster status and the queues.
+pub(super) struct NodeReport<'a> {
+    pub(super) pod: &'a Pod,
+    /// Its own name, such as `rabbit@mq-0`.
+    pub(super) node: &'a str,
+    pub(super) cluster: &'a ClusterView,
+    pub(super) queues: &'a [Queue],
+}
+
+impl<'a> NodeReport<'a> {
+    pub(super) fn of(probed: &'a ProbedPod<'_>) -> Option<Self> {
+        let (node, cluster) = probed.server()?;
+        Some(Self {
+            pod: probed.pod,
+            node,
+            cluster,
+            queues: probed.details.queues.as_ref().ok()?,
+        })
+    }
+}
+
 pub(super) fn read_pods<'a>(pods: &[&'a Pod], outputs: &[&ProbeOutput]) -> ProbedPods<'a> {
     probed::parse(pods, outputs, status).with_details(|pod| {
         let has_failed = |output: &&ProbeOutput| {

@@ -6,7 +6,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::answers::{ClusterView, ProbedPod, Queue, read_pods};
+use super::answers::{ClusterView, NodeReport, ProbedPod, Queue, read_pods};
 use super::topology::{has_several_clusters, is_removed, pod_of};
 use crate::engine::condition::{Condition, WithId};
 use crate::engine::operation::Parameter::{NodeName, OneOf, Text};
@@ -89,19 +89,11 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     if has_several_clusters(&probed_pods) {
         return refused("the nodes are not in one cluster");
     }
-    let remaining = || {
-        probed_pods
-            .iter()
-            .filter(|probed| request.remains(probed.pod))
-    };
-    let reported = remaining().find_map(|probed| {
-        Some((
-            probed,
-            probed.server()?,
-            probed.details.queues.as_ref().ok()?,
-        ))
-    });
-    let Some((_, (_, cluster), queues)) = reported else {
+    let mut reports = probed_pods.iter().filter_map(NodeReport::of);
+    let Some(NodeReport {
+        cluster, queues, ..
+    }) = reports.find(|report| request.remains(report.pod))
+    else {
         return refused("no remaining node reports the cluster status");
     };
     let own = probed_pods
@@ -469,8 +461,8 @@ impl Condition for WithId<NodeState> {
                     none_remaining(left, "queue", &format!("still on {pod}"))
                 }),
             NodeState::Serving => others
-                .find_map(|probed| Some((probed.server()?, probed.details.queues.as_ref().ok()?)))
-                .map(|((_, cluster), queues)| check_serving(pod, node, cluster, queues)),
+                .find_map(NodeReport::of)
+                .map(|report| check_serving(pod, node, report.cluster, report.queues)),
         };
         verdict.unwrap_or_else(|| Verdict::unknown("no other node reports the cluster status"))
     }

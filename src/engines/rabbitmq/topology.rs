@@ -1,6 +1,6 @@
 //! Members, objections and findings from the output of all nodes.
 
-use super::answers::{ClusterView, ProbedPod, ProbedPods, Queue, read_pods};
+use super::answers::{ClusterView, NodeReport, ProbedPod, ProbedPods, Queue, read_pods};
 use crate::engine::addition::separate_cluster;
 use crate::engine::answer::{identifier, one_line};
 use crate::engine::peers::{self, Peer};
@@ -40,14 +40,16 @@ pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutp
         let names = cluster.nodes().filter(has_no_pod);
         topology.members_without_pod = Known::Value(names.map(|node| identifier(node)).collect());
     }
-    let answers = probed_pods
-        .iter()
-        .filter_map(|probed| Some((&probed.server()?.1, probed.details.queues.as_ref().ok()?)));
-    let queues = answers.flat_map(|(cluster, queues)| {
-        queues
-            .iter()
-            .map(|queue| (queue.display_name(), queue.accepts_writes(cluster)))
-    });
+    let reports = probed_pods.iter().filter_map(NodeReport::of);
+    let queues = reports.flat_map(
+        |NodeReport {
+             cluster, queues, ..
+         }| {
+            queues
+                .iter()
+                .map(|queue| (queue.display_name(), queue.accepts_writes(cluster)))
+        },
+    );
     topology
         .findings
         .extend(data_without_writes(workload, queues));
@@ -97,13 +99,12 @@ fn alarm(workload: &Workload, cluster: &ClusterView) -> Option<Finding> {
 
 /// Reports the queues that stop with either of their two nodes, although a third one is there.
 fn fragile_queues(workload: &Workload, probed_pods: &ProbedPods<'_>) -> Option<Finding> {
-    let (probed, cluster, queues) = probed_pods.iter().find_map(|probed| {
-        Some((
-            probed,
-            &probed.server()?.1,
-            probed.details.queues.as_ref().ok()?,
-        ))
-    })?;
+    let NodeReport {
+        pod,
+        cluster,
+        queues,
+        ..
+    } = probed_pods.iter().find_map(NodeReport::of)?;
     let fragile: Vec<&Queue> = queues
         .iter()
         .filter(|queue| queue.nodes().len() == 2)
@@ -124,8 +125,7 @@ fn fragile_queues(workload: &Workload, probed_pods: &ProbedPods<'_>) -> Option<F
             command("rabbitmq-streams add_replica -p {} {} ", &[&vhost, &name]) + &node
         }
     };
-    let meta = &probed.pod.meta;
-    let target = command("{} -n {}", &[&meta.name, &meta.namespace]);
+    let target = command("{} -n {}", &[&pod.meta.name, &pod.meta.namespace]);
     let names: Vec<String> = fragile.iter().map(|queue| queue.display_name()).collect();
     let predicate = format!("has {} with only two replicas", count(names.len(), "queue"));
     let subject = workload.database_subject();
