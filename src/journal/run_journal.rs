@@ -68,7 +68,9 @@ impl<'c> RunJournal<'c> {
         let Some(remote) = self.remote else {
             return;
         };
-        if !self.run.is_unfinished() {
+        // The garbage collector deletes an object whose owner is gone. So the journal of a
+        // recreation waits for `Journals::pass_on`.
+        if !self.run.is_unfinished() && !self.run.has_replaced_statefulset() {
             remote.set_owner(&self.run).await;
         }
         remote.lease.release(remote.cluster).await;

@@ -251,7 +251,7 @@ pub(super) fn parse_of_predecessor(
 }
 
 /// The runs of earlier StatefulSets of the same name that count for this one: the history that a
-/// recreation has passed on, and an unfinished recreation.
+/// recreation has passed on, and a recreation that was interrupted before that.
 fn runs_of_predecessors(
     configmaps: &[Stored<ConfigMap>],
     workload: &WorkloadRef,
@@ -271,11 +271,7 @@ fn runs_of_predecessors(
     }
 
     let mut runs = StoredRuns::of(others, Vec::new(), None).runs;
-    runs.retain(|stored| {
-        stored.run.as_ref().is_ok_and(|run| {
-            run.plan.is_recreation() && run.is_unfinished() && run.has_started_point_of_no_return()
-        })
-    });
+    runs.retain(|stored| stored.run.as_ref().is_ok_and(Run::has_replaced_statefulset));
     runs.extend(passed_on);
     runs
 }

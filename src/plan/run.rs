@@ -472,6 +472,14 @@ impl Run {
             .is_some_and(|step| self.progress(step) != Progress::Waiting)
     }
 
+    /// Whether the run is a recreation that may have deleted its StatefulSet, and was neither undone
+    /// nor abandoned.
+    pub fn has_replaced_statefulset(&self) -> bool {
+        self.plan.is_recreation()
+            && self.has_started_point_of_no_return()
+            && (self.is_unfinished() || self.status() == RunStatus::Finished)
+    }
+
     /// Applies the result of `undo`, if it reverts this run. Only the journal of the undo records
     /// the result, because a crash between writes to two journals would make them disagree.
     pub fn apply_undo(&mut self, undo: &Self) {

@@ -7,9 +7,10 @@
 //! - Pods run on the nodes in turn (`nodes.rs`).
 //! - A Service with a selector has an EndpointSlice with its pods.
 //! - A PDB counts its ready pods and the allowed disruptions.
+//! - A `ConfigMap` whose owner is a StatefulSet that does not exist is deleted.
 //!
-//! There are no rollouts and no garbage collection. Pods are scheduled only if a scene asks for it
-//! (`scheduler.rs`). Only then does an explicit `OrderedReady` delay the creation of pods.
+//! There are no rollouts and no other garbage collection. Pods are scheduled only if a scene asks
+//! for it (`scheduler.rs`). Only then does an explicit `OrderedReady` delay the creation of pods.
 
 use std::ops::Range;
 
@@ -71,6 +72,7 @@ impl Cluster {
             }
             self.reconcile_status(set);
         }
+        self.collect_garbage(&sets);
         let pdbs: Vec<Value> = self
             .all("poddisruptionbudgets")
             .into_iter()
@@ -85,6 +87,17 @@ impl Cluster {
             .filter(|service| service["spec"]["selector"].is_object())
         {
             self.reconcile_endpoints(service);
+        }
+    }
+
+    fn collect_garbage(&mut self, sets: &[Value]) {
+        let has_lost_owner = |object: &Value| {
+            let owner = &object["metadata"]["ownerReferences"][0];
+            let is_owner = |set: &Value| set["metadata"]["uid"] == owner["uid"];
+            owner["kind"] == "StatefulSet" && !sets.iter().any(is_owner)
+        };
+        for name in self.names("configmaps", has_lost_owner) {
+            self.remove(&format!("configmaps/{name}"));
         }
     }
 

@@ -383,6 +383,7 @@ fn a_recreation_that_is_killed_at_any_change_keeps_its_members_and_is_resumed_or
         let scene = before_upgrade();
         let file = scene.file("upgrade.yaml", &relabelled());
         let recreate = ["recreate", "db", "-f", &file, "--yes"];
+        let old_uid = scene.object(SET)["metadata"]["uid"].clone();
         let (first, _) =
             scene.try_with_fault(&recreate, change, Fault::Killed(When::BeforeResponse));
         assert!(
@@ -392,6 +393,12 @@ fn a_recreation_that_is_killed_at_any_change_keeps_its_members_and_is_resumed_or
 
         let other = scene.copy();
         answer_probes(&other);
+        // A restart of the pods may follow, which `resume` finds only through this journal.
+        let is_new = |set: &Value| set["metadata"]["uid"] != old_uid;
+        if other.cluster(|cluster| cluster.find(SET).is_some_and(is_new)) {
+            let history = other.run(&["history", "db"]);
+            assert!(history.stdout.contains("recreate"), "{change}: {history:?}");
+        }
         let resumed = crate::resize::resume_elsewhere(&other, &recreate);
         assert_eq!(state(&other), after, "{change}: {first:?} {resumed:?}");
 
