@@ -4,7 +4,7 @@ use kubectl_stateful::engine::{Places, SwitchoverPath};
 use kubectl_stateful::model::{Place, Role, entry_names};
 
 use super::redis::{REDIS, WITH_SENTINEL, redis_cli, start_with_data};
-use super::set::{Fixture, StatefulSet};
+use super::set::{Fixture, StatefulSet, eventually};
 
 #[track_caller]
 fn run(set: &StatefulSet, ordinal: usize, line: &str) -> String {
@@ -183,6 +183,28 @@ fn a_master_that_starts_empty_does_not_overwrite_its_append_only_file() {
     let warning = run(&set, 0, "restore-configuration");
     assert!(warning.contains("did not load"), "{warning}");
     set.pods[0].sh("grep -rq only-copy /data/kubectl-stateful.not-loaded.*");
+}
+
+#[test]
+fn keys_that_expire_during_a_restart_are_no_lost_data() {
+    let mut set = start_with("appendonly yes");
+    redis_cli(&set, 0, "SAVE");
+    redis_cli(&set, 0, "CONFIG SET hz 50");
+    let lasting = redis_cli(&set, 0, "DBSIZE");
+    let sessions = r#"EVAL "for n = 1, 100 do redis.call('SET', n, n, 'EX', 3600) end" 0"#;
+    redis_cli(&set, 0, sessions);
+    run(&set, 0, "save-configuration setting:hz");
+    let expire = r#"EVAL "for n = 1, 100 do redis.call('PEXPIRE', n, 1) end" 0"#;
+    redis_cli(&set, 0, expire);
+    restart_with(&mut set, 0, "appendonly yes");
+    set.wait_until_all_replicate_from(0);
+    eventually("the end of the keys", || {
+        let keys = redis_cli(&set, 0, "DBSIZE");
+        (keys == lasting).then_some(()).ok_or(keys)
+    });
+
+    assert_eq!(run(&set, 0, "restore-configuration"), "");
+    assert_eq!(set.pods[0].sh("find /data -name '*not-loaded*'"), "");
 }
 
 #[test]

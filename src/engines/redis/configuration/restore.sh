@@ -9,8 +9,10 @@ lacks_keys() {
   look_up "$records" start:keys
   case $found in 0* | *[!0-9]*) return 1 ;; esac
   case $persistence in *rdb_last_load_keys_expired:0*rdb_last_load_keys_loaded:0*aof_enabled:0*) return 0 ;; esac
+  # Keys with an expiry may have ended while the server was down.
+  look_up "$records" start:lasting-keys
   count_keys
-  [ $((keys * 2)) -le "$found" ]
+  [ $((keys * 2)) -lt "${found:-0}" ]
 }
 would_overwrite_newer_aof() { has_line "$records" 'setting:appendonly "yes"' && has_ignored_newer_aof; }
 # A replica gets its keys from its master.
