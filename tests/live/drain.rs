@@ -2,6 +2,7 @@
 
 use std::time::Instant;
 
+use crate::migrate::migrate_member;
 use crate::support::{
     CommandResult, Database, MARIADB, Node, POSTGRES, REDIS, command, proves, run,
 };
@@ -93,4 +94,22 @@ fn a_drain_that_is_killed_continues_when_it_is_typed_again() {
     assert_eq!(waited.code, 8, "{waited:?}");
     shell(printed(&drained, "afterwards")).ok();
     assert_ne!(db.assert_healthy("a drain that was killed"), "db-0");
+}
+
+#[test]
+fn a_replica_that_would_be_down_with_another_is_migrated_as_printed() {
+    let db = Database::start(POSTGRES, "crowded");
+    let node = db.node_of(2);
+    migrate_member(&db.namespace, "db-1", &["--to", &node.name]);
+    let _uncordoned = node.uncordoned_at_end();
+    let drain = || run("kubectl-stateful", &["drain", &node.name, "--yes"]);
+
+    let refused = drain();
+    assert_eq!(refused.code, 4, "{refused:?}");
+    let fix = db.printed(&refused.combined(), "migrate");
+    db.run(&fix.expect("a migration"));
+    let drained = drain();
+    assert_eq!(drained.code, 0, "{drained:?}");
+    shell(printed(&drained, "afterwards")).ok();
+    db.assert_healthy("a drain after the printed migration");
 }

@@ -363,17 +363,8 @@ fn a_primary_that_cannot_start_with_the_other_volumes_returns_to_its_own() {
     let (own, node) = (volume_of(&db, 0), db.node_of(1));
     db.kill_at("promote SET --to 1", "delete pod/db-1");
     let cordoned = node.cordon();
-    let refused = db.try_run("undo SET");
-    assert!(
-        refused.code == 4 && refused.stderr.contains("--volume old"),
-        "{refused:?}"
-    );
-    assert!(
-        refused.stderr.starts_with("error: writes are down")
-            && !refused.stderr.contains("--abandon"),
-        "{refused:?}"
-    );
-    let undone = db.run("undo SET --volume old");
+    // No client has reached the promoted data, so the way back loses nothing and needs no flag.
+    let undone = db.run("undo SET");
     assert_eq!(volume_of(&db, 0), own);
     db.until_written(1);
     drop(cordoned);
@@ -568,4 +559,21 @@ fn a_failover_measures_the_loss_on_a_network_volume_first() {
     db.rebuild_as_printed(&failover.stderr);
     drop(dead);
     assert_settled(&db, "a measured failover");
+}
+
+/// The primary may have failed before the replica had copied everything from it.
+#[test]
+fn the_old_volume_of_a_rebuilt_replica_is_kept_after_a_failover() {
+    let db = install(POSTGRES, "lost-source", &postgres("local-path"));
+    let old = volume_of(&db, 2);
+    let rebuilt = db.run("rebuild db-2");
+    let cleanup = db.printed(&rebuilt.stderr, "cleanup").expect("a cleanup");
+    db.with_unresponsive("db-0", || db.namespace.restore_writes("db"));
+
+    let refused = db.namespace.try_job(&cleanup);
+    assert!(
+        refused.code == 4 && refused.stderr.contains("db-2 has resynced"),
+        "{refused:?}"
+    );
+    assert_eq!(volume_state(&old), "Bound Retain");
 }

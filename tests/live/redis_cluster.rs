@@ -2,10 +2,10 @@
 
 use serde_json::Value;
 
-use crate::migrate::migrate_member;
+use crate::migrate::{migrate_member, node_of};
 use crate::redis::{Writers, follows};
 use crate::restart::restart;
-use crate::support::{Namespace, Running, codes, edited, proves, row, rows, short, workload};
+use crate::support::{Namespace, Node, Running, codes, edited, proves, row, rows, short, workload};
 
 /// The slot of the key, 5061, belongs to shard-0.
 const WRITERS: Writers = Writers {
@@ -68,6 +68,7 @@ fn switchovers_and_scale_down_of_a_redis_cluster_lose_no_data() {
     restart(&namespace, "shard", &["shard-0"]);
     namespace.changes(&["promote", "shard", "--to", "shard-0", "--yes"]);
     a_master_is_migrated(&namespace);
+    a_replica_is_moved_away_from_its_master_as_printed(&namespace);
     a_replica_is_removed_and_added_again(&namespace);
 }
 
@@ -136,6 +137,40 @@ fn a_master_is_migrated(namespace: &Namespace) {
     assert_eq!(valkey(namespace, "shard-0", &["CLUSTER", "MYID"]), id);
     let safe = loops.end_without_loss("shard-0", &["shard-0"], &|pod| WRITERS.read(namespace, pod));
     proves(format!("{done}; {safe}"));
+}
+
+/// The suggested migration of a replica that is on the node of its master.
+fn separation(report: &Value) -> Option<&str> {
+    let mut findings = report["findings"].as_array().expect("findings").iter();
+    let is_beside_master = |message: &str| message.ends_with("with its master");
+    let found = findings.find(|found| found["message"].as_str().is_some_and(is_beside_master))?;
+    Some(found["options"][0]["command"].as_str().expect("a command"))
+}
+
+fn a_replica_is_moved_away_from_its_master_as_printed(namespace: &Namespace) {
+    let settled = || {
+        namespace.job("cleanup shard");
+        namespace.until("shard", "three masters with a replica each", is_healthy)
+    };
+    let report = settled();
+    if separation(&report).is_none() {
+        let mut replicas = rows(&report).iter();
+        let replica = replicas.find(|row| row["share"] == "replica of shard-0");
+        let replica = replica.and_then(|row| row["pod"].as_str());
+        let node = node_of(&report, "shard-0");
+        migrate_member(namespace, replica.expect("a replica"), &["--to", &node]);
+    }
+
+    let mut migrations = 0;
+    while let Some(command) = separation(&settled()) {
+        assert!(migrations < 3, "each shard needs at most one: {command}");
+        let nodes = ["node-1", "node-2", "node-3"].map(Node::new);
+        let _uncordoned = nodes.each_ref().map(Node::uncordoned_at_end);
+        namespace.job(&namespace.printed(command, "migrate").expect("a migration"));
+        migrations += 1;
+    }
+    assert_ne!(migrations, 0);
+    proves("the printed migrations separate each replica from its master");
 }
 
 fn a_replica_is_removed_and_added_again(namespace: &Namespace) {

@@ -131,8 +131,13 @@ fn postgres_gets_a_new_volume_of_root_and_later_the_files_of_another_user() {
 
     // The image must know the user, as it does `nobody`.
     namespace.apply(&run_as(65534));
-    let typed = namespace.follow("db", "has no permission for a file");
-    assert!(typed[0].contains("--chown"), "{typed:?}");
+    namespace.until_found("db", "pod-restarting");
+    let way_back = namespace.printed_cure("db", "has no permission for a file");
+    assert!(way_back.contains("--to-revision"), "{way_back}");
+
+    // Whoever wants the new user takes the next option.
+    let chown = namespace.printed(&namespace.screen("db"), "adopt");
+    namespace.job(&chown.expect("a change of the owner"));
     POSTGRES.assert_serves(&namespace, Single::PASSWORD);
 }
 

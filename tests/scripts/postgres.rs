@@ -583,6 +583,25 @@ fn no_data_is_lost_if_the_wal_ends_with_its_last_segment() {
 }
 
 #[test]
+fn the_loss_is_limited_on_the_volume_of_a_primary_with_its_own_data_directory() {
+    let mut set = start_with_data();
+    fail_primary(&set, 0);
+    let promotion = set.plan_failover(0, 1);
+    let bytes = *data_loss(&promotion).bytes.value().unwrap();
+    let mut limit = promotion.details.unreplicated.limit_loss.unwrap();
+    let refusal = set.run_helper(0, &limit).unwrap_err();
+    assert!(refusal.contains("more than --accept-loss"), "{refusal}");
+
+    // The plan knows only the directory of the candidate, which may be in another StatefulSet.
+    limit.operation.arguments[0] = "/var/lib/postgresql/data/other".to_owned();
+    *limit.operation.arguments.last_mut().unwrap() = bytes.to_string();
+    assert_eq!(
+        set.run_helper(0, &limit).unwrap(),
+        format!("lost committed transactions: 3, bytes of WAL: {bytes}")
+    );
+}
+
+#[test]
 fn data_loss_is_unknown_if_the_failed_primary_is_on_another_timeline() {
     let set = start_with_data();
     set.pods[0].sh("touch $PGDATA/pg_wal/000000020000000000000009");

@@ -269,8 +269,8 @@ fn a_restart_loop_ends_when_the_container_outlives_its_last_run() {
 }
 
 #[test]
-fn an_early_attempt_is_a_crash_but_a_recovery_or_a_clean_restart_is_not() {
-    let crashes = |exit_code, last_run_seconds: i64, run_seconds: i64| {
+fn an_early_attempt_is_a_crash_but_a_recovery_a_clean_restart_or_a_power_loss_is_not() {
+    let crashes = |exit_code, reason, last_run_seconds: i64, run_seconds: i64| {
         let cluster = TestCluster::with(|cluster| {
             cluster.not_ready(1);
             let state = &mut cluster.pod(1).container_states[0];
@@ -281,15 +281,16 @@ fn an_early_attempt_is_a_crash_but_a_recovery_or_a_clean_restart_is_not() {
             };
             state.last_end = Some(End {
                 started: ago(run_seconds + last_run_seconds),
-                ..end(exit_code, "Error", run_seconds)
+                ..end(exit_code, reason, run_seconds)
             });
         });
         cluster.has_finding(Code::PodRestarting)
     };
-    assert!(crashes(1, 35, 16));
-    assert!(!crashes(0, 35, 16));
-    assert!(!crashes(1, 3600, 16));
-    assert!(!crashes(1, 35, 200));
+    assert!(crashes(1, "Error", 35, 16));
+    assert!(!crashes(0, "Completed", 35, 16));
+    assert!(!crashes(1, "Error", 3600, 16));
+    assert!(!crashes(1, "Error", 35, 200));
+    assert!(!crashes(255, "Unknown", 35, 16));
 }
 
 #[test]

@@ -701,6 +701,15 @@ mod tests {
     }
 
     #[test]
+    fn a_pod_that_has_a_node_is_not_delayed_by_the_scheduler() {
+        let mut snapshot = pending();
+        warn(&mut snapshot, "copy", "FailedScheduling", "no node fits");
+        assert!(judge(&mut Watch::default(), &snapshot, 10).is_some());
+        snapshot.pods[0].node = Some("node-1".into());
+        assert_eq!(judge(&mut Watch::default(), &snapshot, 10), None);
+    }
+
+    #[test]
     fn a_slow_provisioner_is_never_cut_off() {
         let mut snapshot = pending();
         assert_eq!(ends_at(&snapshot), None);
