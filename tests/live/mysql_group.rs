@@ -19,6 +19,7 @@ fn group_replication_keeps_every_write_and_replaces_a_failed_primary() {
     let namespace = GROUP.start("all");
     switches_over(GROUP, &namespace);
     an_undo_waits_for_a_running_election(&namespace);
+    a_member_with_a_queued_transaction_is_a_candidate(&namespace);
     a_member_is_removed_and_added_again(&namespace);
     the_group_replaces_its_primary(&namespace);
 }
@@ -72,6 +73,35 @@ fn an_undo_waits_for_a_running_election(namespace: &Namespace) {
         "after the undo of a switchover that was killed during the election, the old primary \
          accepts writes",
     );
+}
+
+/// While clients write, a member nearly always lacks the newest transaction.
+fn a_member_with_a_queued_transaction_is_a_candidate(namespace: &Namespace) {
+    let insert = "INSERT INTO slow.t SELECT COALESCE(MAX(n), 0) + 1 FROM slow.t";
+    let lock = "DO SLEEP(1); LOCK TABLES slow.t READ; DO SLEEP(8)";
+    // On a busy machine, the lock may end before the members are queried.
+    let (delay_ms, plan) = eventually("a queued transaction", || {
+        std::thread::scope(|scope| {
+            scope.spawn(|| GROUP.sql(namespace, "gr-2", lock));
+            GROUP.sql(
+                namespace,
+                "gr-1",
+                &format!("{insert}; DO SLEEP(2); {insert}"),
+            );
+            let plan = namespace.try_job("promote gr --to 2 --dry-run");
+            let report = namespace.report("gr", &[]);
+            let lag = &row(&report, "gr-2")["lag"];
+            match lag["delayMs"]["value"].as_u64() {
+                Some(delay_ms) if lag["bytes"]["value"].is_null() => Ok((delay_ms, plan)),
+                Some(_) | None => Err(lag.to_string()),
+            }
+        })
+    });
+    assert!(delay_ms >= 2000, "{delay_ms}");
+    assert_eq!(plan.code, 0, "{plan:?}");
+    proves(format!(
+        "a member that is {delay_ms} ms behind can be promoted"
+    ));
 }
 
 fn a_member_is_removed_and_added_again(namespace: &Namespace) {

@@ -155,6 +155,9 @@ fn lag(server: &Server, primary: Option<&Server>, online: bool) -> Lag {
     let why = match all {
         Some(Some(true)) => return Lag::NONE,
         Some(Some(false)) if online => {
+            if let Some(lag) = primary.and_then(|primary| short_delay(server, primary)) {
+                return lag;
+            }
             "transactions are queued; Group Replication does not report their size"
         }
         Some(Some(false)) => "recovering",
@@ -162,6 +165,15 @@ fn lag(server: &Server, primary: Option<&Server>, online: bool) -> Lag {
         None => "no primary",
     };
     Lag::unknown(why)
+}
+
+/// The lag of a member that has applied a recent transaction. While clients write, some newer ones
+/// are always on their way. An old one proves nothing: the primary may have been idle since.
+fn short_delay(server: &Server, primary: &Server) -> Option<Lag> {
+    let delay_ms = primary
+        .now_ms?
+        .saturating_sub(server.applied_from_group_ms?);
+    Some(Lag::of_timestamps(delay_ms)).filter(Lag::is_short_delay)
 }
 
 /// Chooses the view to use: the largest one of a participating member that reaches a majority.

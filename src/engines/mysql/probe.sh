@@ -39,6 +39,12 @@ case $server_info in
 5.* | 8.0.[0-9][!0-9]* | 8.0.1[0-9]* | 8.0.2[01]*) replication='SHOW SLAVE STATUS' replicas='SHOW SLAVE HOSTS' ;;
 *) replication='SHOW REPLICA STATUS' replicas='SHOW REPLICAS' ;;
 esac
+# The time now, and that at which the primary of a group committed the last transaction that this member has applied.
+case $server_info in *MariaDB* | 5.*) ;; *) group="$group SELECT 'times' AS kubectl_stateful;
+  SELECT FLOOR(UNIX_TIMESTAMP(NOW(3)) * 1000) AS now_ms,
+  FLOOR(MAX(UNIX_TIMESTAMP(LAST_APPLIED_TRANSACTION_ORIGINAL_COMMIT_TIMESTAMP)) * 1000) AS applied_ms
+  FROM performance_schema.replication_applier_status_by_worker WHERE CHANNEL_NAME = 'group_replication_applier';" ;;
+esac
 case $server_info in *MariaDB* | 5.* | 8.[01].*) binlog='SHOW MASTER STATUS' ;; *) binlog='SHOW BINARY LOG STATUS' ;; esac
 # The obstacles to a physical copy. The limit keeps the probe fast; the helper pod checks all tables.
 copy=

@@ -60,6 +60,11 @@ pub(super) struct Server {
     pub(super) group: Vec<GroupRow>,
     /// The transactions that it has received from its group, whether or not it has applied them.
     pub(super) received_from_group: Option<String>,
+    /// Its clock, in milliseconds since 1970; unknown before MySQL 8.0.
+    pub(super) now_ms: Option<u64>,
+    /// When the last transaction that it has applied from its group was committed, by the clock of
+    /// the primary.
+    pub(super) applied_from_group_ms: Option<u64>,
     /// Its binary log files with their sizes in bytes, in order.
     pub(super) logs: Vec<(String, u64)>,
     /// The filters of its binary log, such as `Binlog_Ignore_DB=bills`.
@@ -153,6 +158,10 @@ impl Server {
         let option = |name: &str| cell(&options, &[name]).map(str::to_owned);
         let directory = tables.pairs("directory").unwrap_or_default();
         let copy = tables.pairs("copy").unwrap_or_default();
+        let time = |name: &str| {
+            let times = tables.rows("times").ok()?;
+            cell(times.first()?, &[name])?.parse().ok()
+        };
         Ok(Self {
             id: required("server_id")?
                 .parse()
@@ -181,6 +190,8 @@ impl Server {
                 .rows("received")
                 .ok()
                 .and_then(|rows| Some(cell(rows.first()?, &["gtids"])?.to_owned())),
+            now_ms: time("now_ms"),
+            applied_from_group_ms: time("applied_ms"),
             logs: tables.rows("logs")?.iter().filter_map(log).collect(),
             sessions: tables
                 .rows("sessions")?

@@ -586,6 +586,29 @@ fn a_replication_group_is_read_from_its_members_views() {
 }
 
 #[test]
+fn a_member_of_a_group_in_use_is_up_to_date_if_it_has_applied_a_recent_transaction() {
+    let with_times = |pod: &str, times: &str| {
+        let table = format!("kubectl_stateful\ntimes\nnow_ms\tapplied_ms\n{times}\n");
+        let logs = "kubectl_stateful\nlogs\n";
+        recorded(&format!("{MY}/group-healthy-{pod}.txt")).replace(logs, &(table + logs))
+    };
+    let newer = "gtid_executed\t00000000-0000-0000-0000-000000000001:1,";
+    let primary = with_times("db-0", "60000\tNULL").replace("gtid_executed\t", newer);
+    let lag_after = |applied_ms: u64| {
+        // The clock of the member does not matter.
+        let member = with_times("db-1", &format!("0\t{applied_ms}"));
+        let outputs = [
+            probe_stdout("db-0", server::ID, &primary),
+            probe_stdout("db-1", server::ID, &member),
+        ];
+        read(&MYSQL, &pods(), &outputs).members[1].lag.clone()
+    };
+    assert_eq!(lag_after(59_800), Some(Lag::of_timestamps(200)));
+    let queued = "transactions are queued; Group Replication does not report their size";
+    assert_eq!(lag_after(30_000), Some(no_lag(queued)));
+}
+
+#[test]
 fn a_group_whose_primary_does_not_respond_keeps_its_majority() {
     assert!(!scene_of(MY, "group-healthy", &["db-1", "db-2"]).has_lost_majority);
     assert!(scene_of(MY, "group-lost", &["db-1"]).has_lost_majority);

@@ -236,6 +236,7 @@ pub(super) fn check_lag(situation: &Situation<'_>, to: &PodName) -> Option<Objec
                 ))
                 .fix("wait, or raise --max-lag"),
         ),
+        Known::Unknown(_) if lag.is_short_delay() => None,
         Known::Unknown(why) => Some(unknown(why)),
     }
 }
