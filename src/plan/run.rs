@@ -472,8 +472,8 @@ impl Run {
             .is_some_and(|step| self.progress(step) != Progress::Waiting)
     }
 
-    /// Whether the run is a recreation that may have deleted its StatefulSet, and was neither undone
-    /// nor abandoned.
+    /// Whether the run is a recreation that may have deleted its StatefulSet, and was neither
+    /// undone nor abandoned.
     pub fn has_replaced_statefulset(&self) -> bool {
         self.plan.is_recreation()
             && self.has_started_point_of_no_return()

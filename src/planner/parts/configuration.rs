@@ -122,7 +122,7 @@ impl<'s> Handover<'s> {
         Step::idempotent(effect, Undo::not_needed("its run has ended"), TIMEOUT)
     }
 
-    /// `member` has the volume of the replica by then.
+    /// `member` has the volume of the replica by then, or a copy of it.
     fn discard(&self, member: &MemberServer) -> Step {
         let effect = member.command(
             format!(
@@ -351,6 +351,13 @@ impl Settings {
             return settings;
         };
         settings.carry(&handover, &handover.replica);
+        // The start script of the old primary may clone the new one, with its backup.
+        if is_deleted(from) && !handover.carried.is_empty() {
+            settings.last_steps.push(Step {
+                when: When::IfPossible,
+                ..handover.discard(&handover.primary)
+            });
+        }
 
         let mut except = handover.left;
         if is_deleted(from) {
