@@ -141,10 +141,10 @@ fn a_master_is_migrated(namespace: &Namespace) {
 
 /// The suggested migration of a replica that is on the node of its master.
 fn separation(report: &Value) -> Option<&str> {
-    let mut findings = report["findings"].as_array().expect("findings").iter();
+    let mut findings = report["findings"].as_array()?.iter();
     let is_beside_master = |message: &str| message.ends_with("with its master");
     let found = findings.find(|found| found["message"].as_str().is_some_and(is_beside_master))?;
-    Some(found["options"][0]["command"].as_str().expect("a command"))
+    found["options"][0]["command"].as_str()
 }
 
 fn a_replica_is_moved_away_from_its_master_as_printed(namespace: &Namespace) {
