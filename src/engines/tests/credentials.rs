@@ -9,7 +9,9 @@ fn probe(engine: &str, variables: &str, directory: &str, files: &[(&str, &str)])
         by_name(engine)
             .unwrap()
             .probes(&Workload::default(), &pod("db-0"), &"main".into());
-    probe_output(&probes[0].argv, variables, &[directory], files)
+    // A probe reads the arguments of its server, and would take one on this machine for it.
+    let directories = [directory, "/proc/[0-9]*"];
+    probe_output(&probes[0].argv, variables, &directories, files)
 }
 
 #[test]
