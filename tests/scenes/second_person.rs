@@ -427,3 +427,21 @@ fn a_run_that_needs_the_failed_node_of_a_replica_can_be_ended() {
     type_line(&scene, &abandon).expect_exit(0);
     assert!(!scene.status("db").to_string().contains("unfinished-run"));
 }
+
+/// The sample of the sweep misses the one write after which the candidate has no PVC at all.
+#[test]
+#[ignore = "needs kubectl"]
+fn a_failover_is_offered_while_the_pvc_of_the_candidate_is_being_replaced() {
+    let baseline = one_local_volume();
+    baseline.run(&EXCHANGE).expect_exit(0);
+    let mut changes = baseline.requests();
+    changes.retain(ApiRequest::is_change);
+    let creates_claim = |request: &ApiRequest| request.path.ends_with("/persistentvolumeclaims");
+    let write = changes.iter().rposition(creates_claim).unwrap() - 1;
+
+    let scene = one_local_volume();
+    scene.try_with_fault(&EXCHANGE, write, Fault::Killed(When::BeforeResponse));
+    assert!(scene.cluster(|cluster| cluster.find("persistentvolumeclaims/data-db-1").is_none()));
+
+    assert_eq!(after(&scene, Act::FailNode("node-2")), None);
+}

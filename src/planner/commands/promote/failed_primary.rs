@@ -301,18 +301,23 @@ pub(super) fn unreachable_replicas(situation: &Situation<'_>, failed: &PodName) 
 }
 
 /// Whether an exchange has stopped a member for good, and has started the primary with its data.
-/// It has no volume then, or is held with the older data of the primary.
+/// Its PVC has no volume then, is being replaced, or has the older data of the primary.
 fn is_left_by_exchange(situation: &Situation<'_>, member: &PodName, primary: &PodName) -> bool {
     let snapshot = situation.snapshot;
-    let set = situation.set_of(member.as_str());
+    let claims_of = |member: &PodName| {
+        let set = situation.set_of(member.as_str());
+        let names = snapshot.own_claims(set, member).into_iter();
+        names.map(move |(_, name)| {
+            let mut claims = snapshot.claims.iter();
+            claims
+                .find(|claim| claim.meta.namespace == set.meta.namespace && claim.meta.name == name)
+        })
+    };
     let is_held_down = |name| situation.pod(name).is_some_and(Pod::is_held_down);
     let awaits_release = is_held_down(member) && !is_held_down(primary);
-    snapshot.own_claims(set, member).iter().any(|(_, name)| {
-        snapshot.claims.iter().any(|claim| {
-            claim.meta.namespace == set.meta.namespace
-                && claim.meta.name == *name
-                && (snapshot.is_given_away(claim) || (claim.is_exchanged && awaits_release))
-        })
+    claims_of(member).any(|claim| match claim {
+        Some(claim) => snapshot.is_given_away(claim) || (claim.is_exchanged && awaits_release),
+        None => awaits_release && claims_of(primary).flatten().any(|claim| claim.is_exchanged),
     })
 }
 
