@@ -166,12 +166,7 @@ impl Running {
                 self.answer("");
             }
             assert!(!output.contains("refused"), "{output}");
-            let word = output
-                .split_once(" to confirm this")
-                .and_then(|(before, _)| before.rsplit(' ').next());
-            word.or(output.contains("[y/N]").then_some("y"))
-                .map(str::to_owned)
-                .ok_or(output)
+            confirmation(&output).map(str::to_owned).ok_or(output)
         });
         think();
         self.answer(&word);
@@ -191,39 +186,20 @@ impl Running {
     /// Confirms the plan again whenever it has changed during the question, as with a container
     /// that crashes. Returns at the end of the command.
     pub(crate) fn confirm_changed_plans(&mut self) {
-        let mut confirmed = 1;
-        eventually("the end of a change", || {
-            let output = self.output();
-            let questions: Vec<_> = output.match_indices(" to confirm this").collect();
-            if let Some((at, _)) = questions
-                .get(confirmed)
-                .filter(|_| output.contains("the cluster changed since"))
-            {
-                println!("  the plan has changed, and is confirmed again");
-                self.answer(output[..*at].rsplit(' ').next().unwrap_or_default());
-                confirmed += 1;
-            }
-            self.child
-                .try_wait()
-                .expect("a child")
-                .map(drop)
-                .ok_or(output)
-        });
+        self.confirm_after_each("the cluster changed since");
     }
 
     /// Confirms every plan of a command that has several. Returns at its end.
     pub(crate) fn confirm_each_plan(&mut self) {
+        self.confirm_after_each("plan for ");
+    }
+
+    /// Answers the question that follows each occurrence of this text, until the command ends.
+    fn confirm_after_each(&mut self, text: &str) {
         let mut confirmed = 0;
         eventually("the end of a change", || {
             let output = self.output();
-            let plan = output
-                .split("plan for ")
-                .nth(confirmed + 1)
-                .unwrap_or_default();
-            let word = plan
-                .split_once(" to confirm this")
-                .and_then(|(before, _)| before.rsplit(' ').next());
-            if let Some(word) = word.or(plan.contains("[y/N]").then_some("y")) {
+            if let Some(word) = output.split(text).nth(confirmed + 1).and_then(confirmation) {
                 self.answer(word);
                 confirmed += 1;
             }
@@ -430,5 +406,13 @@ impl Namespace {
         let path = "jsonpath={range .items[*]}{.message}{\"\\n\"}{end}";
         self.kubectl(&["get", "events", "--field-selector", &which, "-o", path])
             .ok()
+    }
+}
+
+/// What confirms the first question on a screen: `y`, or the word that it asks for.
+fn confirmation(screen: &str) -> Option<&str> {
+    match screen.split_once(" to confirm this") {
+        Some((before, _)) => before.rsplit(' ').next(),
+        None => screen.contains("[y/N]").then_some("y"),
     }
 }
