@@ -234,7 +234,11 @@ fn a_broker_is_drained(namespace: &Namespace) {
     namespace.changes(&["scale-up", "kafka-broker", "--by", "1", "--yes"]);
     let create = "--create --topic fresh --replica-assignment 101";
     tool(namespace, COMBINED, "topics", create);
-    let fresh = tool(namespace, COMBINED, "topics", "--describe --topic fresh");
-    assert!(fresh.contains("Leader: 101"), "{fresh}");
+    // The controller confirms a topic before the brokers have fetched it.
+    eventually("the new topic on broker 101", || {
+        let topics = tool(namespace, COMBINED, "topics", "--describe");
+        let is_led = |line: &str| line.contains("Topic: fresh") && line.contains("Leader: 101");
+        topics.lines().any(is_led).then_some(()).ok_or(topics)
+    });
     proves("1 -> 2 brokers: the one on the kept volume leads a new topic");
 }
