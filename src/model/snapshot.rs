@@ -120,12 +120,15 @@ impl Snapshot {
             .find(|volume| !volume.is_accessible_from(node))
     }
 
+    /// A PVC in the namespace of a StatefulSet.
+    pub fn claim_named(&self, set: &Workload, name: &str) -> Option<&Claim> {
+        let mut claims = self.claims.iter();
+        claims.find(|claim| claim.meta.namespace == set.meta.namespace && claim.meta.name == name)
+    }
+
     /// A PVC in the namespace of a StatefulSet, with its PV.
     pub fn volume_of(&self, set: &Workload, claim: &str) -> Option<(&Claim, &Volume)> {
-        let claim = self
-            .claims
-            .iter()
-            .find(|one| one.meta.namespace == set.meta.namespace && one.meta.name == claim)?;
+        let claim = self.claim_named(set, claim)?;
         Some((
             claim,
             self.volumes

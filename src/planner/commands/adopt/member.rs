@@ -80,9 +80,7 @@ pub(super) fn claim<'a>(
         return Err(objection.fix(format!("pass --pvc {}", alternatives(&volumes))));
     };
 
-    let mut claims = situation.snapshot.claims.iter();
-    match claims.find(|claim| claim.meta.namespace == set.meta.namespace && claim.meta.name == name)
-    {
+    match situation.snapshot.claim_named(set, &name) {
         Some(claim) if claim.meta.deleting.is_none() => Ok((volume, claim)),
         Some(_) => {
             let objection = Rule::Claim.permanent(format!("pvc/{name} is terminating"));

@@ -221,24 +221,20 @@ impl<'a> MemberVolumes<'a> {
         let set = situation.workload;
         let mut volumes = Vec::new();
         for (template, name) in snapshot.own_claims(set, member) {
-            let bound = snapshot
-                .claims
-                .iter()
-                .find(|claim| claim.meta.namespace == set.meta.namespace && claim.meta.name == name)
-                .and_then(|claim| {
-                    if let Some(deleted) = stand_in(snapshot, claim) {
-                        return Some((claim, Cow::Owned(deleted)));
-                    }
-                    let volume = snapshot
-                        .volumes
-                        .iter()
-                        .find(|volume| volume.belongs_to(claim))?;
-                    let reference = volume.claim.as_ref()?;
-                    if reference.uid != claim.meta.uid && !volume.is_fenced() {
-                        return None;
-                    }
-                    Some((claim, Cow::Borrowed(volume)))
-                });
+            let bound = snapshot.claim_named(set, &name).and_then(|claim| {
+                if let Some(deleted) = stand_in(snapshot, claim) {
+                    return Some((claim, Cow::Owned(deleted)));
+                }
+                let volume = snapshot
+                    .volumes
+                    .iter()
+                    .find(|volume| volume.belongs_to(claim))?;
+                let reference = volume.claim.as_ref()?;
+                if reference.uid != claim.meta.uid && !volume.is_fenced() {
+                    return None;
+                }
+                Some((claim, Cow::Borrowed(volume)))
+            });
             let Some((claim, volume)) = bound else {
                 let reason = format!("pvc/{name} is not bound to a PV that refers to it");
                 return Err(Rule::Claim

@@ -307,11 +307,7 @@ fn is_left_by_exchange(situation: &Situation<'_>, member: &PodName, primary: &Po
     let claims_of = |member: &PodName| {
         let set = situation.set_of(member.as_str());
         let names = snapshot.own_claims(set, member).into_iter();
-        names.map(move |(_, name)| {
-            let mut claims = snapshot.claims.iter();
-            claims
-                .find(|claim| claim.meta.namespace == set.meta.namespace && claim.meta.name == name)
-        })
+        names.map(move |(_, name)| snapshot.claim_named(set, &name))
     };
     let is_held_down = |name| situation.pod(name).is_some_and(Pod::is_held_down);
     let awaits_release = is_held_down(member) && !is_held_down(primary);

@@ -40,11 +40,7 @@ fn claim_of<'a>(
         .claims_of(member)
         .into_iter()
         .find(|(volume, _)| *volume == storage.volume.template)?;
-    situation
-        .snapshot
-        .claims
-        .iter()
-        .find(|claim| claim.meta.namespace == set.meta.namespace && claim.meta.name == name)
+    situation.snapshot.claim_named(set, &name)
 }
 
 fn orphaned_claims<'a>(situation: &Situation<'a>, storage: &StorageChange) -> Vec<&'a Claim> {
