@@ -29,8 +29,9 @@ const INFO: &str = "SnapshotInfo";
 
 /// The data of a snapshot that does not come from objects of the API server.
 #[derive(Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default, rename_all = "camelCase")]
-struct Info {
+pub(crate) struct Info {
     taken_at: Timestamp,
     gaps: Vec<Gap>,
     usage: Vec<VolumeUsage>,

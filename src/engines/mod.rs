@@ -188,7 +188,7 @@ pub fn read(
 }
 
 /// An operation is found by its name alone: some engines use those of another one.
-fn operations() -> impl Iterator<Item = &'static Operations> {
+pub(crate) fn operations() -> impl Iterator<Item = &'static Operations> {
     let shared: &'static Operations = &data_directory::OPERATIONS;
     ENGINES
         .iter()

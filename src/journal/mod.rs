@@ -14,6 +14,8 @@ mod retry;
 mod run_journal;
 mod storage;
 mod stored;
+#[cfg(test)]
+mod tests;
 
 pub use journals::{JournalLocation, Journals, read_unfinished};
 pub use pause::write_pause;

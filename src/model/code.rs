@@ -399,6 +399,7 @@ impl Code {
 /// Distinguishes findings of one code that have other causes or remedies. Unlike the code, it is
 /// not shown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum Variant {
     /// A pending PVC names no StorageClass, and there is no default one.

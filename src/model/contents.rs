@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 /// The kind of files that takes the most space on a volume. Their names are not kept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LargestFiles {
     pub kind: FileKind,
     pub bytes: u64,
@@ -13,6 +14,7 @@ pub struct LargestFiles {
 
 /// Files that grow for different reasons.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub enum FileKind {
     BinaryLogs,

@@ -67,6 +67,7 @@ pub struct Condition {
 
 /// A label selector.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct Selector {
     /// `matchLabels`.
@@ -79,6 +80,7 @@ pub struct Selector {
 
 /// A requirement of a label selector or a node affinity.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct Requirement {
     /// The key of the label.

@@ -283,6 +283,7 @@ impl FromIterator<Objection> for Verdict {
 
 /// An objection that a plan shows as overridden.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Accepted {
     pub rule: Rule,
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -8,6 +8,7 @@ use super::{Answer, ContainerName};
 
 /// What keeps a probe from querying its server.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub enum Obstacle {
     /// The user has no permission to run commands in pods.

@@ -298,6 +298,7 @@ impl End {
 
 /// The last lines of a container; of one that keeps crashing, those before it terminated.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct ContainerLog {
     /// The uid of its pod.

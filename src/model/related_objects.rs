@@ -150,6 +150,7 @@ pub struct Endpoint {
 
 /// An object that lists the addresses of a Service without selector.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct AddressList {
     pub kind: AddressListKind,
@@ -159,6 +160,7 @@ pub struct AddressList {
 
 /// The kind of an address list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub enum AddressListKind {
     /// The older kind. A controller mirrors it into EndpointSlices.

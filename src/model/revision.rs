@@ -107,6 +107,7 @@ const ROLLOUT_TIME: SignedDuration = SignedDuration::from_hours(1);
 
 /// The change of the template since which a member has not worked.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct LastChange {
     pub pod_uid: Uid,

@@ -556,6 +556,7 @@ pub enum RunState {
 
 /// The resources in a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub enum Resource {
     /// StatefulSets.
@@ -637,6 +638,7 @@ impl fmt::Display for Resource {
 
 /// A resource that could not be read, or only in part.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Gap {
     pub resource: Resource,
@@ -711,6 +713,7 @@ pub const POOLER_PROBE: &str = "pgbouncer";
 
 /// The result of a probe.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct ProbeOutput {
     /// The pod's namespace.
@@ -729,6 +732,7 @@ pub struct ProbeOutput {
 
 /// The result of a probe.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub enum Answer {
     /// The command has ended.

@@ -536,6 +536,7 @@ impl StorageClass {
 
 /// The usage of a mounted volume, as the kubelet reports it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct VolumeUsage {
     /// The namespace of the pod and the PVC.

@@ -75,11 +75,13 @@ pub(crate) fn quote(value: &str) -> String {
 ///
 /// It does not implement `Display`, so that it cannot be printed without the [`Flags`].
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct CommandLine {
     calls: Vec<KubectlCall>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 struct KubectlCall {
     /// What stands between `kubectl` and the flags.
     arguments: String,

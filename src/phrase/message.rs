@@ -12,6 +12,7 @@ use super::{CommandLine, Flags};
 ///
 /// It does not implement `Display`, so `format!` cannot drop the flags. Use `text!` instead.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(from = "Stored", into = "Stored")]
 pub struct Text {
     /// Prose is never empty and never follows prose, so equal texts have equal pieces.
@@ -19,6 +20,7 @@ pub struct Text {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(untagged)]
 enum Piece {
     Prose(String),
@@ -172,6 +174,7 @@ impl ToText for CommandLine {
 
 /// A serialized text: a plain string, unless it has a command and is written to a journal.
 #[derive(Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(untagged)]
 enum Stored {
     Prose(String),

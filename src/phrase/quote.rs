@@ -17,6 +17,7 @@ const DOTS: &str = "...";
 /// line feeds and tabs, and no backticks, which mark the commands of this program. It is displayed
 /// in quotation marks that it cannot close, and with those it is no valid word of a command.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(from = "String")]
 pub struct Quote(String);
 

@@ -18,6 +18,7 @@ pub fn restored_claim(snapshot: &ObjectRef) -> ClaimName {
 
 /// One change of an adoption.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Adoption {
     pub member: PodName,
     /// The PVC of the member.
@@ -26,6 +27,7 @@ pub struct Adoption {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum AdoptionStage {
     /// Creates the [`restored_claim`] of a `VolumeSnapshot`.
@@ -57,6 +59,7 @@ pub enum AdoptionStage {
 
 /// The way in which a helper pod mounts a whole volume.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct WholeVolume {
     pub claim: ClaimName,

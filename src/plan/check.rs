@@ -11,6 +11,7 @@ use crate::model::{AddressList, NodeName, PodName};
 
 /// A condition that a step requires or waits for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum Check {
     Set(SetHas),
@@ -43,6 +44,7 @@ pub enum Check {
 
 /// A condition of the StatefulSet of the plan, or of another one of its database.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum SetHas {
     /// This `spec.replicas`; another value means that another user or controller scaled it.
@@ -74,6 +76,7 @@ pub enum SetHas {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum PodIs {
     /// Neither terminating nor deleted.
@@ -104,6 +107,7 @@ pub enum PodIs {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum HelperIs {
     /// Created by this run, and succeeded.
@@ -112,6 +116,7 @@ pub enum HelperIs {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum MemberIs {
     /// No longer on a node, or terminating there.
@@ -165,6 +170,7 @@ pub enum MemberIs {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum ClaimIs {
     Deleted,
@@ -176,6 +182,7 @@ pub enum ClaimIs {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum VolumeIs {
     Deleted,
@@ -185,6 +192,7 @@ pub enum VolumeIs {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum NodeIs {
     Cordoned(bool),
@@ -198,6 +206,7 @@ pub enum NodeIs {
 
 /// A condition of the Services that lead to the members.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum RouteIs {
     /// A Service selects pods by this label.
@@ -221,6 +230,7 @@ pub enum RouteIs {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum RolesHave {
     /// This primary. Always passes if a failover manager assigns the roles.
@@ -242,6 +252,7 @@ pub enum RolesHave {
 
 /// The safety checks of a command, evaluated again.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum SafeTo {
     /// Remove the pod of the highest ordinal.
@@ -282,6 +293,7 @@ pub enum SafeTo {
 
 /// A condition that only an engine can evaluate.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct EngineCheck {
     /// The engine's name for the condition.

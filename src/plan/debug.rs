@@ -8,6 +8,7 @@ use crate::model::{ContainerName, PodName};
 
 /// A member that is held, and the pod that takes its place.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct DebugTarget {
     pub member: PodName,
@@ -25,6 +26,7 @@ pub struct DebugTarget {
 
 /// One effect of `debug`. Each can be repeated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub enum DebugStage {
     /// Copies the volumes to new PVCs.

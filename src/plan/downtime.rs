@@ -10,6 +10,7 @@ use crate::model::PodName;
 
 /// The member that a plan takes down.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct StoppedMember {
     pub name: PodName,
@@ -26,6 +27,7 @@ pub struct StoppedMember {
 
 /// How a stopped member comes back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub enum Returns {
     /// At once, with its files or a copy of them.
@@ -51,6 +53,7 @@ impl Returns {
 
 /// Where the next pod of a stopped member runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub enum NextNode {
     /// On any node that can mount its volumes.
@@ -63,6 +66,7 @@ pub enum NextNode {
 
 /// The stages of a downtime, in their order. `planner::parts::downtime` describes them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub enum DowntimeStage {
     SaveSettings,
@@ -82,6 +86,7 @@ pub enum DowntimeStage {
 
 /// Why a stage has no step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub enum Omission {
     /// Neither the engine nor the command needs a step here for this member.

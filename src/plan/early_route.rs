@@ -8,6 +8,7 @@ use crate::phrase::list;
 
 /// The Services that publish the pod of a primary while it is not ready yet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct EarlyRoute {
     pub member: PodName,
@@ -23,6 +24,7 @@ pub struct EarlyRoute {
 
 /// A stage of an [`EarlyRoute`]. Each can be repeated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub enum RouteStage {
     /// Waits until the pod is ready, or lacks nothing but the first run of its probe.

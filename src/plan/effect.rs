@@ -15,6 +15,7 @@ use crate::model::{
 #[derive(
     Clone, Debug, PartialEq, Eq, Serialize, Deserialize, strum::IntoStaticStr, strum::VariantNames,
 )]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum Effect {
     /// Scales the StatefulSet, if replicas and version are still as just read.
@@ -225,6 +226,7 @@ pub enum Effect {
 
 /// A PVC of a member, and its PV.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct BoundVolume {
     pub claim: ObjectRef,
     pub volume: ObjectRef,
@@ -232,6 +234,7 @@ pub struct BoundVolume {
 
 /// The new volumes of a member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Rebinding {
     pub member: PodName,
     /// The member to which the volumes belonged before.
@@ -243,6 +246,7 @@ pub struct Rebinding {
 
 /// A PVC that is replaced by one with another PV.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct ReboundClaim {
     pub name: String,
@@ -254,6 +258,7 @@ pub struct ReboundClaim {
 
 /// The volumes of a helper pod.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub enum HelperVolumes {
     /// The volumes of a fenced member, through their keepers. Without any, through its own PVCs.
@@ -279,6 +284,7 @@ impl HelperVolumes {
 
 /// A helper pod on the volumes of a member that is down, built like the pods of the StatefulSet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct HelperPod {
     /// The name of the helper pod; its label has the run.
@@ -309,6 +315,7 @@ pub const HELPER_INPUT: &str = "/dev/shm/kubectl-stateful";
 
 /// A pod behind an address.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct EndpointTarget {
     pub pod: ObjectRef,
@@ -329,6 +336,7 @@ impl EndpointTarget {
 
 /// A command in a container of a pod.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Process {
     pub pod: ObjectRef,
@@ -506,6 +514,7 @@ impl std::fmt::Display for Effect {
 /// How a later run finds out whether an effect was applied, if the run that sent it died before it
 /// could record that.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub enum AppliedWhen {
     /// It was applied if this check passes, and was not if it does not.

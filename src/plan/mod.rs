@@ -90,6 +90,7 @@ pub const OUTDATED_DATA_LOSS: &str = "the failed primary was not stopped, and ma
 /// The ID of a run: the time at which its plan was made, as `20261121-093015`, and a suffix that
 /// makes it unique within a second.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(transparent)]
 pub struct RunId(#[serde(deserialize_with = "deserialize_name")] pub String);
 
@@ -101,6 +102,7 @@ impl std::fmt::Display for RunId {
 
 /// A reference to one object: names can be reused, uids cannot.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ObjectRef {
     /// The object's name, for people.
     #[serde(deserialize_with = "deserialize_name")]
@@ -121,6 +123,7 @@ impl ObjectRef {
 
 /// The StatefulSet that a plan changes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct WorkloadRef {
     pub namespace: Namespace,
     pub name: WorkloadName,
@@ -140,6 +143,7 @@ impl WorkloadRef {
 
 /// The purpose of a plan.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, strum::VariantNames)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 #[strum(serialize_all = "camelCase")]
 pub enum Goal {
@@ -363,6 +367,7 @@ impl std::fmt::Display for Goal {
 
 /// A risk that the user accepts by typing a word instead of `y`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Confirmation {
     /// The statement that the user confirms: "unreplicated transactions on db-0 are lost".
@@ -376,6 +381,7 @@ pub struct Confirmation {
 
 /// A former primary that does not run after a promotion.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct DownMember {
     pub pod: PodName,
@@ -389,6 +395,7 @@ pub struct DownMember {
 
 /// All steps of a change, in order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Plan {
     /// [`FORMAT`].

@@ -10,6 +10,7 @@ use super::origin::quote_unless_word;
 /// Plans contain no scripts or statements, because other users may be able to write journals.
 /// `engines::argv` checks the arguments and builds the command when its step runs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Operation {
     /// The engine and the action: `postgres.drop-slots`.
     pub name: String,

@@ -20,6 +20,7 @@ const MAX_WORD_CHARS: usize = 400;
 
 /// Who may have decided the content of a plan. A plan that is made from another one inherits it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub enum Origin {
     /// This machine, from a command line and the state of the cluster.

@@ -9,6 +9,7 @@ use crate::model::{PodName, WayOut};
 
 /// What a pause means for clients.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default, rename_all = "camelCase")]
 pub struct Paused {
     /// Whether they cannot write. Otherwise only single members are affected.
@@ -24,6 +25,7 @@ pub struct Paused {
 
 /// What stays down if a run is left in a phase.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub enum Pause {
     Writes,

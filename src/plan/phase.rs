@@ -11,6 +11,7 @@ use crate::phrase::Text;
 
 /// Consecutive steps of a plan.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default, rename_all = "camelCase")]
 pub struct Phase {
     /// Its place in the downtime of the plan's stopped member.
@@ -57,6 +58,7 @@ pub(super) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 
 /// What clients notice during a phase.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub enum Outage {
     /// Nothing accepts writes, or a migrated member is down.
@@ -67,6 +69,7 @@ pub enum Outage {
 
 /// What becomes of a run when a step of a phase fails.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub enum OnFailure {
     /// The run stays unfinished until a person resumes or undoes it.
@@ -85,6 +88,7 @@ pub enum OnFailure {
 /// What becomes of a run that stops for any reason, until the last step of the phases with this
 /// rule has begun.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub enum OnInterruption {
     /// The run can be resumed.
@@ -98,6 +102,7 @@ pub enum OnInterruption {
 
 /// What an undo must observe once a phase has started, beyond reversing its steps.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default, rename_all = "camelCase")]
 pub struct UndoRules {
     /// The preconditions of every step of the undo.

@@ -17,6 +17,7 @@ pub const BRIDGE_LABEL: &str = "kubectl-stateful.io/member-of";
 
 /// Everything that is needed to create a StatefulSet again after it was deleted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Recreation {
     #[serde(flatten)]
     pub change: SetChange,
@@ -28,6 +29,7 @@ pub struct Recreation {
 
 /// How the new StatefulSet differs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub enum SetChange {
     /// In the size or the class of one `volumeClaimTemplate`.
@@ -38,6 +40,7 @@ pub enum SetChange {
 
 /// New immutable fields, and what must follow them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default, rename_all = "camelCase")]
 pub struct FieldChange {
     /// The fields of the spec that change; `Null` removes one.
@@ -58,6 +61,7 @@ pub struct FieldChange {
 
 /// What the DNS names of pods need of a Service.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct HeadlessService {
     pub labels: Labels,
@@ -68,6 +72,7 @@ pub struct HeadlessService {
 
 /// The kinds of objects that select pods.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, strum::Display)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 #[strum(serialize_all = "lowercase")]
 pub enum SelectorKind {
@@ -78,6 +83,7 @@ pub enum SelectorKind {
 
 /// A selector in an object.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SelectorPlace {
     pub kind: SelectorKind,
     pub object: ObjectRef,
@@ -93,6 +99,7 @@ impl fmt::Display for SelectorPlace {
 
 /// Three selectors of the same pods.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Reselection {
     pub place: SelectorPlace,
     /// For their old labels.
@@ -105,6 +112,7 @@ pub struct Reselection {
 
 /// A stage of a recreation. Each detects its own progress.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub enum RecreateStage {
     /// Sets `whenDeleted: Retain`, and waits until the StatefulSet no longer owns the PVCs.

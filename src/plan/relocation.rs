@@ -9,6 +9,7 @@ use crate::model::{
 
 /// How the volumes of a member are migrated.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub enum Strategy {
     /// Copy volumes that are pinned to a node, reattach the others
@@ -29,6 +30,7 @@ pub enum Strategy {
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, strum::Display, clap::ValueEnum,
 )]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 #[strum(serialize_all = "lowercase")]
 pub enum VolumeChoice {
@@ -42,6 +44,7 @@ pub enum VolumeChoice {
 
 /// The migration of a member and its volumes to another node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 #[expect(
     clippy::struct_excessive_bools,
@@ -100,6 +103,7 @@ impl RunId {
 
 /// A node and its architecture, which decides which binary runs there.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct RelocationNode {
     pub node: ObjectRef,
@@ -109,6 +113,7 @@ pub struct RelocationNode {
 
 /// A PVC whose volume is copied.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct RelocatedClaim {
     /// The name of the claim template, which is also the volume's name in the pod.
@@ -128,6 +133,7 @@ pub struct RelocatedClaim {
 
 /// A new volume that differs from the old one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct NewVolume {
     /// Its StorageClass.
@@ -220,6 +226,7 @@ impl Relocation {
     strum::IntoStaticStr,
     strum::VariantNames,
 )]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub enum Stage {
     /// Sets the reclaim policy `Retain` on the old PVs.

@@ -14,6 +14,7 @@ pub(super) type Grant = (&'static [&'static str], &'static str, &'static str);
 
 /// What a run resizes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub enum Resized {
     /// PVCs.
@@ -26,6 +27,7 @@ pub enum Resized {
 
 /// The new size or class of the PVCs of one `volumeClaimTemplate`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct VolumeChange {
     /// The name of the template.
     pub template: String,
@@ -58,6 +60,7 @@ impl fmt::Display for VolumeChange {
 
 /// A change of all volumes of a StatefulSet, which takes several runs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct StorageChange {
     /// The StatefulSet. Its uid changes at the end.
@@ -90,6 +93,7 @@ impl StorageChange {
 
 /// How a member is stopped and its volumes are copied.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct CopyOptions {
     /// The longest time from the eviction until the member is scheduled again, in seconds;
@@ -107,6 +111,7 @@ pub struct CopyOptions {
 
 /// Requests and limits of a container, as quantities by the name of the resource.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct Resources {
     /// `resources.requests`.
@@ -138,6 +143,7 @@ impl fmt::Display for Resources {
 
 /// One change of a resize.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub enum ResizeEffect {
     /// Sets the requested size of PVCs.

@@ -10,6 +10,7 @@ use crate::model::{PodName, WorkloadName};
 /// The pods that a `restart` or a `rollout` replaces. Each of its runs stores this, so `resume` can
 /// plan the remaining ones.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct RollingRestart {
     /// The command.
@@ -44,6 +45,7 @@ pub struct RollingRestart {
 
 /// The return of a StatefulSet to an earlier template.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Revert {
     pub set: WorkloadName,
     /// The images of the containers in that template.
@@ -70,6 +72,7 @@ impl RollingRestart {
 
 /// The kinds of rolling restarts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub enum RestartKind {
     /// One member restarts with its revision. Other members may be down.

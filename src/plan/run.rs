@@ -16,6 +16,7 @@ pub const ROLES_KNOWN_FOR: SignedDuration = SignedDuration::from_mins(5);
 
 /// One line of a journal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct JournalEntry {
     pub at: Timestamp,
@@ -26,6 +27,7 @@ pub struct JournalEntry {
 
 /// An event in the journal. Steps count from 0.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum JournalEvent {
     /// The plan was approved, and the run started.

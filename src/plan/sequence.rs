@@ -7,6 +7,7 @@ use crate::model::{NodeName, PodName};
 
 /// What remains to do after a run. Each run stores this, so `resume` needs only the latest journal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum Sequence {
     /// `restart`, `rollout`, and a change of all volumes.
@@ -24,6 +25,7 @@ pub enum Sequence {
 
 /// The flags of `drain` that apply to each of its runs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Drain {
     pub node: NodeName,
@@ -37,6 +39,7 @@ pub struct Drain {
 /// The flags of `migrate` that apply to each of its runs. Overrides do not: each plan needs its
 /// own.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct MigrateOptions {
     pub to: Option<NodeName>,

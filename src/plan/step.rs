@@ -9,6 +9,7 @@ use crate::phrase::Text;
 
 /// One change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Step {
     /// Whether its effect is always sent.
@@ -67,6 +68,7 @@ impl Step {
 
 /// When the effect of a step is sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub enum When {
     /// Always. If its result exists already, another user or controller is changing the cluster.
@@ -81,6 +83,7 @@ pub enum When {
 
 /// A timeout, in seconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(transparent)]
 pub struct Timeout {
     seconds: u64,
@@ -100,6 +103,7 @@ impl Timeout {
 
 /// How a step is undone.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum Undo {
     /// By a step of its own.
@@ -120,6 +124,7 @@ pub enum Undo {
 
 /// The step that undoes another one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Reversal {
     pub effect: Effect,

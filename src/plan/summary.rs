@@ -9,6 +9,7 @@ use crate::model::{Accepted, Allow, PodName, Rule};
 
 /// The cost of a method if no rule is overridden. Any part may be empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct Summary {
     /// The claim that no data is lost. An override that accepts a loss withdraws it.
@@ -32,6 +33,7 @@ pub struct Summary {
 
 /// The predicted parts of a downtime that do not depend on the work in between.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Estimate {
     pub stop_seconds: u64,
@@ -46,6 +48,7 @@ impl Estimate {
 
 /// The two volumes of an adoption, each with its name, its age and its data.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Comparison {
     pub adopted: String,
     pub replaced: String,

@@ -299,6 +299,18 @@ impl Cluster {
         }
     }
 
+    /// All objects, by resource and name.
+    pub(crate) fn objects(&self) -> &BTreeMap<String, Value> {
+        &self.objects
+    }
+
+    /// Replaces all objects. New uids and versions differ from theirs.
+    pub(crate) fn restore(&mut self, objects: BTreeMap<String, Value>) {
+        let version = |object: &Value| object["metadata"]["resourceVersion"].as_str()?.parse().ok();
+        self.changes = objects.values().filter_map(version).max().unwrap_or(0) + 1000;
+        self.objects = objects;
+    }
+
     /// Whether anything has changed since the last call.
     pub(crate) fn has_changed(&mut self) -> bool {
         let now = Some((self.changes, self.max_pods));

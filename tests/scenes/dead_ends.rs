@@ -184,6 +184,15 @@ fn volume_of_replica(scene: &Scene) -> String {
 
 /// Rebuilds db-1 until it runs on a new volume. No server of a scene resyncs.
 fn rebuild_replica(scene: &Scene) {
+    answer_clone_helper(scene);
+    scene.kill_when(&["rebuild", "db-1", "--yes"], |cluster| {
+        cluster
+            .find("pods/db-1")
+            .is_some_and(|pod| pod["status"]["phase"] == "Running")
+    });
+}
+
+pub(crate) fn answer_clone_helper(scene: &Scene) {
     scene.exec(|cluster, call| {
         if call.pod == "kubectl-stateful-db-1" {
             // The helper pod has its input, and clones at once.
@@ -196,11 +205,6 @@ fn rebuild_replica(scene: &Scene) {
             return prints("");
         }
         cluster.replication.as_mut()?.answer(call)
-    });
-    scene.kill_when(&["rebuild", "db-1", "--yes"], |cluster| {
-        cluster
-            .find("pods/db-1")
-            .is_some_and(|pod| pod["status"]["phase"] == "Running")
     });
 }
 

@@ -28,7 +28,7 @@ const WITH_COPY: [&str; 4] = ["debug", "db-0", "--copy", "--yes"];
 const EDIT: usize = usize::MAX;
 
 /// One member with a local volume.
-fn single() -> Scene {
+pub(crate) fn single() -> Scene {
     let scene = scheduled_scene(&["data"]);
     scene.patch("statefulsets/db", json!({"spec": {"replicas": 1}}));
     let fake = r#"#!/bin/sh

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::cluster::Cluster;
@@ -24,7 +25,8 @@ pub(crate) const MIGRATE: [&str; 7] = [
 ];
 
 /// The contents of all volumes.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub(crate) struct Disks {
     /// The writes on each PV. A write is the number of the request before which it happened.
     pub(crate) data: BTreeMap<String, Vec<usize>>,

@@ -144,6 +144,7 @@ mod sequences;
 mod slow_members;
 mod status;
 mod storage;
+mod stored;
 mod suggestions;
 mod sweep;
 mod template_cures;

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, is_terminating};
@@ -27,7 +28,7 @@ const FIRST_TIMELINE: u32 = 3;
 const SLOW_STOP_REQUESTS: usize = 40;
 
 /// The data of a server.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct DataDirectory {
     pub(crate) writes: Vec<usize>,
     pub(crate) has_standby_signal: bool,
@@ -36,7 +37,7 @@ pub(crate) struct DataDirectory {
 }
 
 /// A running server.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Process {
     pod_uid: Value,
     /// The PVs that were mounted at its start. They stay mounted whatever happens to their PVCs.
@@ -48,7 +49,8 @@ pub(crate) struct Process {
 }
 
 /// The state of the database.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default, bound(deserialize = "'de: 'static"))]
 pub(crate) struct Replication {
     /// The names of each member's PVCs.
     pub(crate) claims: BTreeMap<&'static str, Vec<String>>,

@@ -104,7 +104,7 @@ pub(crate) fn fail_to_pull(scene: &Scene, pod: &str) {
     scene.patch(&format!("pods/{pod}"), json!({"status": status}));
 }
 
-fn changed_template() -> Scene {
+pub(crate) fn changed_template() -> Scene {
     let scene = three_members();
     let own = json!({"type": "RollingUpdate", "rollingUpdate": {"partition": 1}});
     scene.patch("statefulsets/q", json!({"spec": {"updateStrategy": own}}));

@@ -239,6 +239,11 @@ impl Scene {
         self.home.file(name, content).display().to_string()
     }
 
+    /// A path in the home directory of the program.
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
+        self.home.path(name)
+    }
+
     /// Starts the program.
     pub(crate) fn start(&self, args: &[&str]) -> Running {
         Running::start(self.program(args))
