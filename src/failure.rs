@@ -220,6 +220,7 @@ impl From<ArchiveError> for Failure {
         let message = error.to_string();
         match error {
             ArchiveError::Unreadable { .. }
+            | ArchiveError::Newer { .. }
             | ArchiveError::TooLarge { .. }
             | ArchiveError::TooMany { .. }
             | ArchiveError::Duplicate { .. } => Self::new(FailureKind::Unreachable, message),

@@ -19,6 +19,7 @@ pub mod cli;
 pub mod cluster;
 pub mod collect;
 pub mod commands;
+pub mod conversion;
 pub mod engine;
 pub mod engines;
 pub mod execute;

@@ -5,11 +5,11 @@ use std::io::{BufRead, Read};
 use std::path::Path;
 
 use jiff::Timestamp;
-use serde::Deserialize;
 use serde_json::Value;
 
 use super::files::{Files, Origin};
-use super::{API_VERSION, INFO, Info, documents, gaps, memory};
+use super::info::{self, Info, Rejection};
+use super::{documents, gaps, memory};
 use crate::model::{SetSpec, SetSpecs, Snapshot, is_name};
 use crate::phrase::{Quote, name_or_quote};
 use crate::wire;
@@ -55,6 +55,14 @@ pub enum ArchiveError {
         /// The file.
         path: String,
         /// The fault and its position, as a predicate.
+        why: String,
+    },
+    /// A later version has written it. Its objects alone could make a broken database look healthy.
+    #[error("{path} {why}")]
+    Newer {
+        /// The file.
+        path: String,
+        /// Its format and the version that reads it, as a predicate.
         why: String,
     },
     /// It is larger than the limit.
@@ -199,6 +207,7 @@ struct Reader {
     /// The namespace and the name of a StatefulSet with two versions.
     duplicate: Option<(String, String)>,
     info: Option<Info>,
+    newer_report: Option<ArchiveError>,
     newest_time: Option<Timestamp>,
 }
 
@@ -259,11 +268,15 @@ impl Reader {
             .and_then(Value::as_str)
             .unwrap_or_default()
             .to_owned();
-        if (api_version.as_str(), kind.as_str()) == (API_VERSION, INFO) {
-            match Info::deserialize(object) {
+        if info::is_info(&api_version, &kind) {
+            match Info::from_object(object) {
                 Ok(info) => self.info = Some(info),
-                Err(error) => {
-                    self.report_problem(format!("{path}: its {INFO} was skipped: {error}"));
+                Err(Rejection::Newer(why)) => {
+                    let path = path.to_owned();
+                    self.newer_report = Some(ArchiveError::Newer { path, why });
+                }
+                Err(Rejection::Damaged(error)) => {
+                    self.report_problem(format!("{path}: its {kind} was skipped: {error}"));
                 }
             }
             return;
@@ -351,6 +364,9 @@ impl Reader {
     }
 
     fn finish(mut self, path: &str, now: Timestamp) -> Result<Contents, ArchiveError> {
+        if let Some(error) = self.newer_report {
+            return Err(error);
+        }
         if self.problems > MAX_REPORTED_PROBLEMS {
             self.contents.problems.push(format!(
                 "{} more objects were skipped",
@@ -374,16 +390,8 @@ impl Reader {
                 found,
             });
         }
-        if let Some(mut info) = self.info {
-            info.mask_reasons();
-            snapshot.taken_at = info.taken_at;
-            for gap in info.gaps {
-                snapshot.record_gap(gap);
-            }
-            snapshot.usage = info.usage;
-            snapshot.probes = info.probes;
-            snapshot.logs = info.logs;
-            snapshot.last_changes = info.last_changes;
+        if let Some(info) = self.info {
+            info.add_to(snapshot);
             self.contents.is_own = true;
         } else {
             // The time of the file is that of its last copy.

@@ -3,7 +3,7 @@
 use super::Context;
 use crate::cluster::{Cluster, ClusterError};
 use crate::failure::{Failure, FailureKind};
-use crate::journal::{JournalError, JournalLocation, Journals};
+use crate::journal::{JournalError, JournalLocation, Journals, StoredRun};
 use crate::model::{Command, Request, WayOut, labels_hint};
 use crate::phrase::{CommandLine, Text, kubectl, text};
 use crate::plan::WorkloadRef;
@@ -114,19 +114,59 @@ pub(super) fn warn_unreadable_journals(ui: &Ui, why: Option<&str>) {
     }
 }
 
-/// Adds the commands that end an unfinished run; `state` is `None` if its journal cannot be read.
+/// Adds the way to end a run whose journal cannot be read, if it is unfinished.
+pub(super) fn with_unreadable_hint(
+    failure: Failure,
+    stored: &StoredRun,
+    journals: &Journals<'_>,
+) -> Failure {
+    if !stored.is_unfinished() {
+        return failure;
+    }
+    let deletion = match stored.location {
+        JournalLocation::Cluster => {
+            let name = journals.configmap_name_of(stored);
+            let namespace = journals.storage_namespace();
+            text!(
+                "{}",
+                kubectl("delete configmap {} -n {}", &[&name, &namespace])
+            )
+        }
+        JournalLocation::Local => text!(
+            "delete {}.local.jsonl below ~/.local/state/kubectl-stateful",
+            stored.id
+        ),
+    };
+    if stored.newer_format().is_none() {
+        return failure.hint(text!("abandon it, and keep its changes: {}", deletion));
+    }
+    failure
+        .hint("resume or undo it with that version")
+        .hint(text!(
+            "or, as a last resort, give up its way back, and keep its changes: {}",
+            deletion
+        ))
+}
+
+/// Adds the commands that end an unfinished run.
 pub(super) fn with_recovery_hints(
     failure: Failure,
-    state: Option<InEffect<'_>>,
+    state: InEffect<'_>,
     workload: &WorkloadRef,
     location: JournalLocation,
 ) -> Failure {
     let resume = resume_hint(workload, location);
     let undo = undo_hint(workload, location);
-    let Some(state) = state else {
-        return failure.hint(resume).hint(abandon_hint(workload, location));
-    };
     let run = state.run;
+    if let Some(commit) = run.plan.former_build() {
+        let failure = failure.hint(format!(
+            "resume or undo it with kubectl-stateful as built from commit {commit}"
+        ));
+        if state.awaited_claim().is_some() {
+            return failure;
+        }
+        return failure.hint(abandon_hint(workload, location));
+    }
     if run.is_expired() {
         return failure.hint(undo);
     }

@@ -23,7 +23,7 @@ use crate::engine::Places;
 use crate::failure::{Failure, FailureKind};
 use crate::model::{Gap, ProbeOutput, Resource, Snapshot, Workload};
 use crate::ui::Written;
-use crate::{advise, archive, engines};
+use crate::{advise, archive, engines, journal};
 
 /// Arguments of `report`.
 #[derive(Clone, Debug, clap::Args)]
@@ -98,6 +98,14 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     )
     .await?;
     read_deployments(&cluster, &scope, Keep::Objects, &mut collected).await?;
+    let journals = context.namespaces.journal_namespace();
+    journal::read_unfinished(
+        &cluster,
+        journals.as_ref(),
+        &mut collected.snapshot,
+        context.now,
+    )
+    .await;
     probe_members(&cluster, &request, &mut collected, &report_progress).await;
     let diagnostics = if args.logs {
         Diagnostics::WithAllLogs
@@ -132,6 +140,12 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     }
     for skipped in &snapshot.skipped {
         context.ui.warn(&skipped.to_string());
+    }
+    if !args.logs {
+        // The reason for which a run has stopped may repeat the error or the log of a server.
+        for run in snapshot.runs.iter_mut().flatten() {
+            run.reason = None;
+        }
     }
     snapshot.probes = redacted_probes(&snapshot, &request, &criteria);
     objects.retain(|object| is_related(object, &snapshot, &scope));

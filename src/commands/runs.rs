@@ -8,7 +8,9 @@ use itertools::Itertools;
 use super::Context;
 use super::adopt::Rebuilds;
 use super::change::{Change, ChangeArgs, Choices, warn_foreign};
-use super::journal_args::{JournalArgs, journal_failure, resume_hint, warn_unreadable_journals};
+use super::journal_args::{
+    JournalArgs, journal_failure, resume_hint, warn_unreadable_journals, with_unreadable_hint,
+};
 use super::migrate::Migrations;
 use super::names::find_all;
 use super::plan_input::{find_database, find_workload, to_timeout};
@@ -164,10 +166,11 @@ async fn resume_selected(
         &change.context.ui,
         journals,
         args.run.as_deref(),
-        "continued",
+        Action::Continued,
         can_continue,
     )
     .await?;
+    change.require_executable(&run, journals).await?;
     change.require_named(&run, args.run.is_some())?;
 
     // A migrated member may have started on its new volumes since the undo was interrupted: then
@@ -183,7 +186,7 @@ async fn resume_selected(
             &change.context.ui,
             journals,
             None,
-            "continued",
+            Action::Continued,
             Run::is_unfinished,
         )
         .await?;
@@ -360,7 +363,7 @@ pub async fn undo(args: UndoArgs, context: &Context) -> Result<(), Failure> {
             &context.ui,
             &mut journals,
             args.run.as_deref(),
-            "abandoned",
+            Action::Abandoned,
             Run::is_unfinished,
         )
         .await?;
@@ -384,10 +387,11 @@ pub async fn undo(args: UndoArgs, context: &Context) -> Result<(), Failure> {
         &context.ui,
         &mut journals,
         args.run.as_deref(),
-        "undone",
+        Action::Undone,
         is_in_effect,
     )
     .await?;
+    change.require_executable(&run, &journals).await?;
     if current
         .iter()
         .all(|set| set.meta.uid != run.plan.workload.uid)
@@ -464,8 +468,13 @@ pub async fn list(args: HistoryArgs, context: &Context) -> Result<(), Failure> {
 
     let mut journals = open_journals(&args.names, &args.journal_args, context, &cluster).await?;
     if let Some(id) = &args.run {
-        let run = select_run(&context.ui, &mut journals, Some(id), "shown", |_| true).await?;
-        let text = if run.is_foreign() {
+        let run = select_run(&context.ui, &mut journals, Some(id), Action::Shown, |_| {
+            true
+        })
+        .await?;
+        let text = if run.plan.converted_from.is_some() {
+            history::converted_run(&run, &screen)
+        } else if run.is_foreign() {
             foreign::run(&run.plan, &run, Detail::Checks, &screen)
         } else {
             plan::plan(&run.plan, Detail::Checks, &screen) + "\n" + &plan::run(&run, &screen)
@@ -702,13 +711,23 @@ async fn runs_in_namespace(
     Ok(found)
 }
 
+/// What a run is selected for, as a message says it.
+#[derive(Clone, Copy, PartialEq, Eq, strum::Display)]
+#[strum(serialize_all = "lowercase")]
+enum Action {
+    Continued,
+    Abandoned,
+    Undone,
+    Shown,
+}
+
 /// Finds the run with this ID, or else the newest eligible one. Points `journals` to the
 /// StatefulSet and the location of its journal.
 async fn select_run(
     ui: &Ui,
     journals: &mut Journals<'_>,
     id: Option<&str>,
-    action: &str,
+    action: Action,
     is_eligible: impl Fn(&Run) -> bool,
 ) -> Result<Run, Failure> {
     let found = journals
@@ -733,7 +752,11 @@ async fn select_run(
             .unfinished()
             .into_iter()
             .chain(found.runs.iter().rev())
-            .find(|stored| stored.run.as_ref().map_or(true, &is_eligible)),
+            .find(|stored| match &stored.run {
+                Ok(run) => is_eligible(run),
+                // An undo must not pass over the latest change only because it cannot read that.
+                Err(_) => stored.is_unfinished() || action == Action::Undone,
+            }),
     };
     let chosen = chosen.ok_or_else(|| {
         none(format!(
@@ -744,27 +767,8 @@ async fn select_run(
 
     journals.focus(chosen.workload.clone());
     let run = chosen.run.clone().map_err(|error| {
-        Failure::new(FailureKind::Refused, format!("run {}: {error}", chosen.id))
-            .hint("use the version of kubectl-stateful that wrote its journal")
-            .hint(match chosen.location {
-                JournalLocation::Cluster => text!(
-                    "or abandon it: {}",
-                    kubectl(
-                        "delete configmap {} -n {}",
-                        &[
-                            &journals.configmap_name(&chosen.id),
-                            &journals.storage_namespace()
-                        ]
-                    )
-                ),
-                JournalLocation::Local => {
-                    text!(
-                        "or abandon it: delete {}.local.jsonl below \
-                         ~/.local/state/kubectl-stateful",
-                        chosen.id
-                    )
-                }
-            })
+        let failure = Failure::refused(format!("run {}: {error}", chosen.id));
+        with_unreadable_hint(failure, chosen, journals)
     })?;
     if !is_eligible(&run) {
         let why = match run.status() {

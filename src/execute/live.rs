@@ -273,6 +273,9 @@ impl<'a> LiveCluster<'a> {
                 require_done(Box::pin(resize::advance(cluster, self.plan, effect, mode)).await?)
             }
             Effect::Wait { .. } => Ok(()),
+            Effect::FormerTaint { .. } => Err(SendError::Refused(
+                "only the version that has planned this step can run it".into(),
+            )),
             Effect::SnapshotClaims { claims } => require_done(
                 volume_snapshots::create(cluster, workload, &self.plan.id, claims).await?,
             ),

@@ -9,10 +9,15 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
+use jiff::Timestamp;
+
+use super::cover::Cover;
 use super::{JournalError, JournalLocation, read_run, to_json_line};
+use crate::model::Labels;
 use crate::plan::{Goal, JournalEntry, JournalEvent, Run, Unreadable, WorkloadRef};
 
 const LOCAL_EXTENSION: &str = ".local.jsonl";
+const COVER_EXTENSION: &str = ".labels.json";
 const COPY_EXTENSION: &str = ".jsonl";
 const FOREIGN_EXTENSION: &str = ".foreign.jsonl";
 
@@ -109,10 +114,35 @@ pub(super) fn open(run: &Run, location: JournalLocation) -> Result<File, Journal
             remove_file(&path)?;
             return Err(disk_error(&path)(error));
         }
+        if location == JournalLocation::Local {
+            write_cover(run, &Cover::of_new_run())?;
+        }
         // The directory entry must be on disk as well. Not every system can sync a directory.
         let _ = File::open(&directory).and_then(|directory| directory.sync_all());
     }
     Ok(file)
+}
+
+fn cover_path(workload: &WorkloadRef, id: &str) -> Result<PathBuf, JournalError> {
+    Ok(directory(workload)?.join(format!("{id}{COVER_EXTENSION}")))
+}
+
+/// Empty if the file is missing or damaged, so that its run counts as open.
+fn read_labels(path: &Path) -> Labels {
+    let text = fs::read_to_string(path).unwrap_or_default();
+    serde_json::from_str(&text).unwrap_or_default()
+}
+
+/// Sets the labels of a cover in the file beside a local journal.
+pub(super) fn write_cover(run: &Run, cover: &Cover) -> Result<(), JournalError> {
+    let workload = &run.plan.workload;
+    let path = cover_path(workload, &run.plan.id.0)?;
+    let mut labels = read_labels(&path);
+    labels.extend(cover.labels());
+    remove_file(&path)?;
+    open_private(&directory(workload)?, &path)?
+        .write_all(to_json_line(&labels).as_bytes())
+        .map_err(disk_error(&path))
 }
 
 /// Reads a file of a run; `None` if it is missing or unreadable.
@@ -183,8 +213,14 @@ pub(super) fn append(
         .map_err(disk_error(Path::new(&path)))
 }
 
-/// The ID of a run, and the run or why it cannot be read.
-type LoadedRun = (String, Result<Run, Unreadable>);
+/// A local-only journal.
+pub(super) struct LoadedRun {
+    pub(super) id: String,
+    pub(super) run: Result<Run, Unreadable>,
+    pub(super) cover: Cover,
+    /// The last change of its file, in seconds of Unix time.
+    pub(super) modified: Option<i64>,
+}
 
 /// Reads the local-only runs of a StatefulSet.
 pub(super) fn runs(workload: &WorkloadRef) -> Result<Vec<LoadedRun>, JournalError> {
@@ -199,7 +235,13 @@ pub(super) fn runs(workload: &WorkloadRef) -> Result<Vec<LoadedRun>, JournalErro
             continue;
         };
         let text = fs::read_to_string(&path).map_err(disk_error(&path))?;
-        runs.push((id.to_owned(), parse_run(workload, id, &text)));
+        let modified = fs::metadata(&path).and_then(|file| file.modified()).ok();
+        runs.push(LoadedRun {
+            id: id.to_owned(),
+            run: parse_run(workload, id, &text),
+            cover: Cover::read(&read_labels(&cover_path(workload, id)?)),
+            modified: modified.and_then(|time| Some(Timestamp::try_from(time).ok()?.as_second())),
+        });
     }
     Ok(runs)
 }
@@ -233,8 +275,8 @@ pub(super) fn remove(
 ) -> Result<(), JournalError> {
     let directory = directory(workload)?;
     let extensions = match location {
-        JournalLocation::Local => &[LOCAL_EXTENSION][..],
-        JournalLocation::Cluster => &[COPY_EXTENSION, FOREIGN_EXTENSION],
+        JournalLocation::Local => [LOCAL_EXTENSION, COVER_EXTENSION],
+        JournalLocation::Cluster => [COPY_EXTENSION, FOREIGN_EXTENSION],
     };
     for extension in extensions {
         remove_file(&directory.join(format!("{id}{extension}")))?;

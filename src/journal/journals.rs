@@ -4,6 +4,7 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::ConfigMap;
 use serde_json::json;
 
+use super::cover::Cover;
 use super::lease::{Lease, TakeOver};
 use super::retry::Retry;
 use super::run_journal::Remote;
@@ -15,14 +16,8 @@ use super::{
 };
 use crate::cluster::{Api, Cluster, ClusterError, RequestMode, Stopwatch, Stored};
 use crate::collect::find_statefulset;
-use crate::model::{
-    CreatedObject, Gap, Labels, Namespace, PodName, Resource, Rule, RunState, Snapshot,
-    UnfinishedRun, Workload, created_labels,
-};
-use crate::plan::{
-    Goal, JournalEntry, JournalEvent, OnInterruption, Permission, Plan, Run, RunStatus, WorkloadRef,
-};
-use crate::planner::{self, InEffect};
+use crate::model::{CreatedObject, Labels, Namespace, PodName, created_labels};
+use crate::plan::{Goal, JournalEntry, JournalEvent, Permission, Plan, Run, WorkloadRef};
 
 /// The maximum size of a plan. A `ConfigMap` holds 1 MiB, and needs room for the entries.
 /// <https://kubernetes.io/docs/concepts/configuration/configmap/>
@@ -115,8 +110,13 @@ impl Journals<'_> {
         self.cluster.namespaced(&self.storage_namespace())
     }
 
-    /// The name of the `ConfigMap` of a run.
-    pub fn configmap_name(&self, id: &str) -> String {
+    /// The name of the `ConfigMap` of a run of any StatefulSet of the database.
+    pub fn configmap_name_of(&self, run: &StoredRun) -> String {
+        Storage::of(&run.workload, self.namespace.as_ref()).configmap_name(&run.id)
+    }
+
+    /// The name of the `ConfigMap` of a run of this one.
+    fn configmap_name(&self, id: &str) -> String {
         self.storage().configmap_name(id)
     }
 
@@ -182,11 +182,7 @@ impl Journals<'_> {
             "data": {"plan": stored_plan.trim_end(), "entries": serialize_entries(&run.entries)},
         });
         let create = async || {
-            let mut labels = Box::pin(self.labels(&self.workload)).await?;
-            labels.insert(
-                STATEFULSET_UID_LABEL.to_owned(),
-                self.workload.uid.0.clone(),
-            );
+            let labels = self.journal_labels(Box::pin(self.labels(&self.workload)).await?);
             let mut configmap = configmap.clone();
             configmap["metadata"]["labels"] = json!(labels);
             match self.configmaps().create(&configmap).await {
@@ -224,7 +220,7 @@ impl Journals<'_> {
         };
         let lock = manifest("coordination.k8s.io/v1", "Lease", &storage.name);
         let mut journal = manifest("v1", "ConfigMap", &self.configmap_name(&plan.id.0));
-        journal["metadata"]["labels"][STATEFULSET_UID_LABEL] = json!(self.workload.uid);
+        journal["metadata"]["labels"] = json!(self.journal_labels(labels.clone()));
 
         let leases = lease::api(self.cluster, &storage.namespace).with_mode(RequestMode::DryRun);
         let configmaps = self.configmaps().with_mode(RequestMode::DryRun);
@@ -270,12 +266,13 @@ impl Journals<'_> {
             .filter(|stored| !stored.run.as_ref().is_ok_and(awaits_repair))
     }
 
-    /// Fails unless `expected` is unchanged, and no run that is newer is unfinished.
+    /// Fails unless `expected` is unchanged, and no run that is newer is unfinished. Returns the
+    /// run that `plan` undoes.
     async fn check_unchanged(
         &self,
         plan: &Plan,
         expected: Option<&Run>,
-    ) -> Result<(), JournalError> {
+    ) -> Result<Option<Run>, JournalError> {
         let found = self.runs_with(trusted_others(plan)).await?;
         let is_expected = |stored: &StoredRun| match (&stored.run, expected) {
             (Ok(found), Some(run)) => found.is_same_journal(run),
@@ -283,7 +280,8 @@ impl Journals<'_> {
         };
         let exists = expected.is_none() || found.runs.iter().any(is_expected);
         if exists && self.blocking(&found).is_none_or(is_expected) {
-            Ok(())
+            let is_undone = |run: &&Run| plan.is_undo() && run.plan.id == *plan.original_run();
+            Ok(found.readable().find(is_undone).cloned())
         } else {
             Err(JournalError::TakenOver)
         }
@@ -385,6 +383,16 @@ impl Journals<'_> {
         Ok(labels)
     }
 
+    /// Adds those that only a new journal has.
+    fn journal_labels(&self, mut labels: Labels) -> Labels {
+        labels.insert(
+            STATEFULSET_UID_LABEL.to_owned(),
+            self.workload.uid.0.clone(),
+        );
+        labels.extend(Cover::of_new_run().labels());
+        labels
+    }
+
     async fn acquire(&self, set: &WorkloadRef) -> Result<Option<Lease>, JournalError> {
         if self.location == JournalLocation::Local {
             return Ok(None);
@@ -444,7 +452,7 @@ impl Journals<'_> {
                 locked => Some(locked?),
             };
 
-            retry.send(self.cluster, &check_unchanged).await?;
+            let undone = retry.send(self.cluster, &check_unchanged).await?;
             if waiting.was_suspended() {
                 return Err(JournalError::Suspended);
             }
@@ -455,7 +463,7 @@ impl Journals<'_> {
             } else {
                 Stored::default()
             };
-            Ok((file_lock, file, configmap))
+            Ok((file_lock, file, configmap, undone))
         };
         let opened = opened.await;
         for other in other_leases {
@@ -463,10 +471,11 @@ impl Journals<'_> {
         }
 
         match opened {
-            Ok((file_lock, file, configmap)) => {
+            Ok((file_lock, file, configmap, undone)) => {
                 let remote = lease.map(|lease| self.remote(lease, run, &configmap));
                 Ok(RunJournal::new(
                     run.clone(),
+                    undone,
                     file,
                     file_lock,
                     remote,
@@ -575,154 +584,6 @@ impl Journals<'_> {
             }
         }
     }
-
-    /// The unfinished run, if a failover may abandon it.
-    pub async fn yielding_to_failover<'r>(
-        &self,
-        found: &'r StoredRuns,
-        snapshot: Option<&Snapshot>,
-    ) -> Option<&'r Run> {
-        let stored = found.unfinished()?;
-        let run = stored.run.as_ref().ok()?;
-        let is_running = !self.take_over && self.lock_conflict(stored).await.is_some();
-        yields_to_failover(found, run, snapshot, is_running).then_some(run)
-    }
-
-    /// The run that blocks other changes, or else the abandoned ones that have changed a role.
-    async fn unfinished_runs(&self, found: &StoredRuns, snapshot: &Snapshot) -> Vec<UnfinishedRun> {
-        let Some(stored) = found.unfinished() else {
-            return self.abandoned_runs(found);
-        };
-        let run = match &stored.run {
-            Ok(run) => run,
-            Err(error) => {
-                let summary = format!("{}: {error}", stored.id);
-                return vec![UnfinishedRun {
-                    changes: vec!["unknown".to_owned()],
-                    ..self.describe(&stored.workload, summary, RunState::NeedsResume)
-                }];
-            }
-        };
-
-        let is_running =
-            run.status() == RunStatus::Open && self.lock_conflict(stored).await.is_some();
-        let state = if is_running {
-            RunState::Running
-        } else if run.on_interruption() != OnInterruption::Resume {
-            RunState::NeedsUndo
-        } else {
-            planner::migration_state(run, snapshot).unwrap_or(RunState::NeedsResume)
-        };
-
-        let Some(mut summary) = run.unfinished_summary() else {
-            return Vec::new();
-        };
-        if state == RunState::Running
-            && let Some(step) = run.plan.step(run.steps_done())
-        {
-            summary = format!("{summary}; now: {}", step.effect);
-        }
-
-        // An undo affects the members of the run that it reverts.
-        let original = found
-            .readable()
-            .find(|other| other.plan.id == *run.plan.original_run());
-        let goal = &original.unwrap_or(run).plan.goal;
-        let set = snapshot
-            .workloads
-            .iter()
-            .find(|set| set.meta.uid == stored.workload.uid);
-        let in_effect = InEffect::of(run, Some(snapshot));
-        // An eviction that was refused has paused nothing.
-        let is_refused = run.unconfirmed_eviction().is_some() && !in_effect.has_stopped_member();
-        let write_pause = super::write_pause(in_effect, stored.location).filter(|_| !is_refused);
-        vec![UnfinishedRun {
-            changes: in_effect.changes(),
-            members: set.map(|set| goal.members(set)).unwrap_or_default(),
-            debugged: run.plan.debug_target().map(|target| target.member.clone()),
-            not_started: run.member_not_started().cloned(),
-            awaited_node: in_effect.awaited_node(),
-            may_resume: matches!(run.plan.goal, Goal::Adopt { .. } | Goal::Exchange { .. })
-                && run.status() == RunStatus::Open
-                && run.on_interruption() == OnInterruption::RollBack,
-            moves_primary: goal.new_primary().is_some(),
-            write_pause,
-            yields_to_failover: yields_to_failover(found, run, Some(snapshot), is_running),
-            ..self.describe(&stored.workload, summary, state)
-        }]
-    }
-
-    /// The abandoned promotion, and the abandoned migration that has evicted a primary.
-    fn abandoned_runs(&self, found: &StoredRuns) -> Vec<UnfinishedRun> {
-        let describe = |run: &Run, state| {
-            let summary = format!("{} was abandoned", run.plan.goal);
-            self.describe(&run.plan.workload, summary, state)
-        };
-        let mut abandoned = Vec::new();
-
-        if let Some(run) = found.abandoned_promotion() {
-            let promoted =
-                run.plan.point_of_no_return().is_none() || run.has_started_point_of_no_return();
-            let needs_fence = promoted || run.undo_violates(Rule::StaleData);
-            abandoned.push(describe(run, RunState::Abandoned { needs_fence }));
-        }
-
-        let latest = found.readable().rfind(|run| {
-            !matches!(
-                run.plan.goal,
-                Goal::Undo { .. } | Goal::Snapshot | Goal::Inspect { .. }
-            ) && !matches!(run.status(), RunStatus::Undone { .. })
-        });
-        if let Some(run) = latest
-            && run.status() == RunStatus::Abandoned
-            && run.restored_primary().is_some()
-            && matches!(run.plan.goal, Goal::Migrate { .. })
-        {
-            abandoned.push(describe(run, RunState::PrimaryEvicted));
-        }
-        abandoned
-    }
-
-    /// Describes a run of `set`, without its changes and members.
-    fn describe(&self, set: &WorkloadRef, summary: String, state: RunState) -> UnfinishedRun {
-        // The StatefulSet is found by name, because a recreation changes its uid.
-        let current = self.others.iter().find(|other| other.name == set.name);
-        UnfinishedRun {
-            workload: current.unwrap_or(&self.workload).uid.clone(),
-            summary,
-            changes: Vec::new(),
-            members: Vec::new(),
-            debugged: None,
-            not_started: None,
-            awaited_node: None,
-            may_resume: false,
-            moves_primary: false,
-            write_pause: None,
-            yields_to_failover: false,
-            state,
-        }
-    }
-}
-
-/// An undo is abandoned together with the run that it reverts, so it may have been left with what
-/// that has stopped.
-fn yields_to_failover(
-    found: &StoredRuns,
-    run: &Run,
-    snapshot: Option<&Snapshot>,
-    is_running: bool,
-) -> bool {
-    let state = InEffect::of(run, snapshot);
-    if !state.yields_to_failover(is_running) {
-        return false;
-    }
-    if !run.plan.is_undo() || (!is_running && state.lost_node().is_some()) {
-        return true;
-    }
-    found
-        .readable()
-        .find(|other| other.plan.id == *run.plan.original_run())
-        .is_some_and(|original| InEffect::of(original, snapshot).yields_to_failover(is_running))
 }
 
 /// The other StatefulSets that a plan may lock. A foreign one could name those of another database.
@@ -731,60 +592,6 @@ fn trusted_others(plan: &Plan) -> &[WorkloadRef] {
         return &[];
     }
     &plan.others
-}
-
-/// Adds the unfinished runs and the last promoted member of each database in a snapshot, with one
-/// request for each. Journals that cannot be listed are a gap only for their own namespace.
-pub async fn read_unfinished(
-    cluster: &Cluster,
-    namespace: Option<&Namespace>,
-    snapshot: &mut Snapshot,
-    now: fn() -> Timestamp,
-) {
-    let mut runs = Vec::new();
-    let refs = |sets: Vec<&Workload>| sets.into_iter().map(WorkloadRef::of).collect::<Vec<_>>();
-    let databases: Vec<_> = snapshot.databases().into_iter().map(refs).collect();
-    for mut others in databases {
-        // Each further attempt could take as long as the timeout.
-        if snapshot.unread_journals.contains(&others[0].namespace) {
-            continue;
-        }
-        let journals = Journals {
-            cluster,
-            workload: others.remove(0),
-            others,
-            location: JournalLocation::Cluster,
-            namespace: namespace.cloned(),
-            author: String::new(),
-            now,
-            take_over: false,
-            debugged: None,
-        };
-        let found = match journals.runs().await {
-            Ok(found) => found,
-            Err(error) => {
-                let gap = if let JournalError::Cluster(cause) = &error {
-                    cause.to_gap(Resource::Runs)
-                } else {
-                    Gap::failed(Resource::Runs, &error.to_string())
-                };
-                snapshot.record_gap(gap);
-                snapshot
-                    .unread_journals
-                    .push(journals.workload.namespace.clone());
-                continue;
-            }
-        };
-
-        runs.extend(journals.unfinished_runs(&found, snapshot).await);
-        if let Some(promoted) = found.last_promoted() {
-            let sets = journals.others.iter().chain([&journals.workload]);
-            snapshot
-                .last_promoted
-                .extend(sets.map(|set| (set.uid.clone(), promoted.clone())));
-        }
-    }
-    snapshot.runs = Some(runs);
 }
 
 /// Entries as they are stored: one per line.

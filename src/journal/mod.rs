@@ -5,6 +5,7 @@
 //! StatefulSet is the lock. With `--journal local` there is only the file. Before a new run starts,
 //! both places are searched for unfinished runs.
 
+mod cover;
 mod disk;
 mod journals;
 mod lease;
@@ -16,11 +17,13 @@ mod storage;
 mod stored;
 #[cfg(test)]
 mod tests;
+mod unfinished;
 
-pub use journals::{JournalLocation, Journals, read_unfinished};
+pub use journals::{JournalLocation, Journals};
 pub use pause::write_pause;
 pub use run_journal::RunJournal;
 pub use stored::{StoredRun, StoredRuns, list_runs, unfinished_recreations};
+pub use unfinished::read_unfinished;
 
 use crate::cluster::ClusterError;
 use crate::model::{MANAGED_BY, MANAGER};

@@ -7,6 +7,7 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::ConfigMap;
 use serde_json::json;
 
+use super::cover::Cover;
 use super::journals::serialize_entries;
 use super::lease::Lease;
 use super::retry::Retry;
@@ -20,6 +21,8 @@ use crate::plan::{JournalEntry, JournalEvent, Run};
 /// conditional on the `resourceVersion`.
 pub struct RunJournal<'c> {
     run: Run,
+    /// The run that it undoes.
+    undone: Option<Run>,
     file: File,
     /// Held until the run ends.
     _lock: Option<File>,
@@ -41,6 +44,7 @@ pub(super) struct Remote<'c> {
 impl<'c> RunJournal<'c> {
     pub(super) fn new(
         run: Run,
+        undone: Option<Run>,
         file: File,
         lock: Option<File>,
         remote: Option<Remote<'c>>,
@@ -49,6 +53,7 @@ impl<'c> RunJournal<'c> {
     ) -> Self {
         Self {
             run,
+            undone,
             file,
             _lock: lock,
             remote,
@@ -64,7 +69,8 @@ impl<'c> RunJournal<'c> {
 
     /// Releases the lock. Only a run that has ended is deleted with its StatefulSet: what an
     /// unfinished one has changed outlasts a reinstallation, and so must its way out.
-    pub async fn close(self) {
+    pub async fn close(mut self) {
+        self.cover_undone_run().await;
         let Some(remote) = self.remote else {
             return;
         };
@@ -74,6 +80,28 @@ impl<'c> RunJournal<'c> {
             remote.set_owner(&self.run).await;
         }
         remote.lease.release(remote.cluster).await;
+    }
+
+    /// Only the journal of an undo records the end of its run, and earlier versions may be unable
+    /// to read that. After an error they take the run for open, which is safe.
+    async fn cover_undone_run(&mut self) {
+        let Some(mut undone) = self.undone.take() else {
+            return;
+        };
+        let before = undone.outcome();
+        undone.apply_undo(&self.run);
+        if undone.outcome() == before {
+            return;
+        }
+
+        let cover = Cover::with_outcome(undone.outcome());
+        if let Some(remote) = &self.remote {
+            let name = remote.storage.configmap_name(&undone.plan.id.0);
+            let patch = json!({"metadata": {"labels": cover.labels()}});
+            let _ = remote.configmaps.patch(&name, &patch).await;
+        } else {
+            let _ = disk::write_cover(&undone, &cover);
+        }
     }
 }
 
@@ -115,6 +143,7 @@ impl Journal for RunJournal<'_> {
         let before = serialize_entries(&self.run.entries);
         self.run.entries.extend(new);
         let after = serialize_entries(&self.run.entries);
+        let cover = Cover::with_outcome(self.run.outcome());
 
         let Some(Remote {
             cluster,
@@ -125,11 +154,14 @@ impl Journal for RunJournal<'_> {
             ..
         }) = &mut self.remote
         else {
-            return Ok(());
+            if self.run.is_unfinished() {
+                return Ok(());
+            }
+            return disk::write_cover(&self.run, &cover);
         };
         let cluster = *cluster;
         let written = retry.send(cluster, async || {
-            write(configmaps, name, version, &before, &after).await
+            write(configmaps, name, version, &before, &after, &cover).await
         });
         if !begins {
             return written.await;
@@ -165,16 +197,20 @@ impl Journal for RunJournal<'_> {
     }
 }
 
-/// Replaces the entries once, if no other process has written them.
+/// Replaces the entries and the outcome together, and once, if no other process has written them.
 async fn write(
     configmaps: &Api<'_, ConfigMap>,
     name: &str,
     version: &mut String,
     before: &str,
     after: &str,
+    cover: &Cover,
 ) -> Result<(), JournalError> {
     loop {
-        let patch = json!({"metadata": {"resourceVersion": version}, "data": {"entries": after}});
+        let patch = json!({
+            "metadata": {"resourceVersion": version, "labels": cover.labels()},
+            "data": {"entries": after},
+        });
         let found = match configmaps.patch(name, &patch).await {
             // The conflict may come from our previous attempt, if its response was lost.
             Err(ClusterError::Outdated(_)) => {

@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::api::core::v1::ConfigMap;
 
+use super::cover::Cover;
+use super::disk::LoadedRun;
 use super::journals::serialize_entries;
 use super::storage::Storage;
 use super::{
@@ -12,7 +14,10 @@ use super::{
 };
 use crate::cluster::{Cluster, ClusterError, Stored};
 use crate::model::{Namespace, PodName, Uid, is_name};
-use crate::plan::{Goal, Progress, Run, RunStatus, Unreadable, WorkloadRef};
+use crate::plan::{
+    Goal, JournalEntry, JournalEvent, NewerFormat, Outcome, Progress, Run, RunId, RunStatus,
+    Unreadable, WorkloadRef,
+};
 
 /// The most steps or phases of a foreign run. The work to analyse a run grows with their square.
 const MAX_STEPS: usize = 2000;
@@ -31,6 +36,28 @@ pub struct StoredRun {
     /// When it was created, in seconds of Unix time: by the clock of the API server, since those of
     /// laptops differ.
     created: Option<i64>,
+    /// What its cover says.
+    outcome: Outcome,
+}
+
+impl StoredRun {
+    /// Whether it blocks other changes. A journal that is damaged or forged does.
+    pub fn is_unfinished(&self) -> bool {
+        match &self.run {
+            Ok(run) => run.is_unfinished(),
+            Err(Unreadable::Newer(newer)) => newer.outcome == Outcome::Open,
+            Err(Unreadable::Broken(_) | Unreadable::Invalid(_)) => true,
+        }
+    }
+
+    /// Set if a later version has written it.
+    pub fn newer_format(&self) -> Option<&NewerFormat> {
+        if let Err(Unreadable::Newer(newer)) = &self.run {
+            Some(newer)
+        } else {
+            None
+        }
+    }
 }
 
 /// All stored runs.
@@ -43,12 +70,16 @@ pub struct StoredRuns {
 }
 
 impl StoredRuns {
-    /// The newest run that is unfinished or cannot be read.
+    /// The newest run that blocks other changes.
     pub fn unfinished(&self) -> Option<&StoredRun> {
-        self.runs
-            .iter()
-            .rev()
-            .find(|stored| stored.run.as_ref().map_or(true, Run::is_unfinished))
+        self.runs.iter().rfind(|stored| stored.is_unfinished())
+    }
+
+    /// The last run of a later version that has followed the run `id`, and was not undone. Nothing
+    /// tells what it has changed.
+    pub fn unknown_run_after(&self, id: &RunId) -> Option<&StoredRun> {
+        let mut later = self.runs.iter().rev().take_while(|one| one.id != id.0);
+        later.find(|one| one.newer_format().is_some() && one.outcome != Outcome::Undone)
     }
 
     /// The newest promotion that was not undone.
@@ -61,6 +92,9 @@ impl StoredRuns {
         let run = self
             .promotions()
             .rfind(|run| run.has_started_point_of_no_return())?;
+        if self.unknown_run_after(&run.plan.id).is_some() {
+            return None;
+        }
         run.plan.new_primary()
     }
 
@@ -178,11 +212,48 @@ impl StoredRuns {
                 run.apply_undo(undo);
             }
         }
+        apply_newer_undos(&mut runs);
         Self {
             runs,
             cluster_unreadable,
         }
     }
+}
+
+/// Ends the runs that a later version has undone. The journal of that undo cannot be read, but it
+/// has left the outcome on the cover of its run.
+fn apply_newer_undos(runs: &mut [StoredRun]) {
+    let mut next_newer: Option<RunId> = None;
+    for stored in runs.iter_mut().rev() {
+        if stored.newer_format().is_some() && is_name(&stored.id) {
+            next_newer = Some(RunId(stored.id.clone()));
+        }
+        let (Ok(run), Some(by)) = (&mut stored.run, &next_newer) else {
+            continue;
+        };
+        let event = match stored.outcome {
+            Outcome::Undone => JournalEvent::Undone { by: by.clone() },
+            Outcome::Abandoned => JournalEvent::Abandoned,
+            Outcome::Open | Outcome::Done => continue,
+        };
+        if run.outcome() != stored.outcome
+            && let Some(last) = run.entries.last().cloned()
+        {
+            run.entries.push(JournalEntry { event, ..last });
+        }
+    }
+}
+
+/// Adds what its cover says to a journal of a later version.
+fn with_cover(run: Result<Run, Unreadable>, cover: &Cover) -> Result<Run, Unreadable> {
+    let Err(Unreadable::Newer(newer)) = run else {
+        return run;
+    };
+    Err(Unreadable::Newer(NewerFormat {
+        version: cover.version.clone(),
+        outcome: cover.outcome,
+        ..newer
+    }))
 }
 
 fn sort_oldest_first(runs: &mut [StoredRun]) {
@@ -224,7 +295,7 @@ pub async fn list_runs(
             .collect();
         let on_disk = disk::runs(workload)?
             .into_iter()
-            .map(|(id, run)| local_run(workload, id, run))
+            .map(|loaded| local_run(workload, loaded))
             .collect();
         let mut found = StoredRuns::of(in_cluster, on_disk, unreadable.clone());
         found.distrust_revived()?;
@@ -247,7 +318,8 @@ pub(super) fn parse_of_predecessor(
         uid: uid.into(),
         ..workload.clone()
     };
-    parse_configmap(configmap, &predecessor, storage).filter(|stored| stored.run.is_ok())
+    parse_configmap(configmap, &predecessor, storage)
+        .filter(|stored| stored.run.is_ok() || stored.newer_format().is_some())
 }
 
 /// The runs of earlier StatefulSets of the same name that count for this one: the history that a
@@ -298,6 +370,9 @@ fn inherited_runs(
         .collect();
 
     let inherit = |stored: StoredRun| {
+        if stored.newer_format().is_some() {
+            return stored.is_unfinished().then_some(stored);
+        }
         let run = stored.run.as_ref().ok()?;
         if run.plan.is_recreation() || !unfinished.contains(run.plan.original_run()) {
             return None;
@@ -371,15 +446,13 @@ pub(super) fn parse_configmap(
         .name()
         .strip_prefix(&storage.name)?
         .strip_prefix('.')?;
+    let cover = Cover::read(configmap.metadata.labels.as_ref()?);
+    let (plan, entries) = (configmap.value("plan"), configmap.value("entries"));
+    let run = read_run(workload, id, plan, entries).and_then(with_origin);
     Some(StoredRun {
         id: id.to_owned(),
-        run: read_run(
-            workload,
-            id,
-            configmap.value("plan"),
-            configmap.value("entries"),
-        )
-        .and_then(with_origin),
+        run: with_cover(run, &cover),
+        outcome: cover.outcome,
         location: JournalLocation::Cluster,
         workload: workload.clone(),
         uid: Some(configmap.uid().to_owned()),
@@ -408,18 +481,16 @@ fn with_origin(mut run: Run) -> Result<Run, Unreadable> {
     }
 }
 
-fn local_run(workload: &WorkloadRef, id: String, run: Result<Run, Unreadable>) -> StoredRun {
-    let created = run
-        .as_ref()
-        .ok()
-        .and_then(Run::opened)
-        .map(|entry| entry.at.as_second());
+fn local_run(workload: &WorkloadRef, loaded: LoadedRun) -> StoredRun {
+    let opened = loaded.run.as_ref().ok().and_then(Run::opened);
+    let created = opened.map(|entry| entry.at.as_second());
     StoredRun {
-        id,
-        run,
+        id: loaded.id,
+        run: with_cover(loaded.run, &loaded.cover),
+        outcome: loaded.cover.outcome,
         location: JournalLocation::Local,
         workload: workload.clone(),
         uid: None,
-        created,
+        created: created.or(loaded.modified),
     }
 }

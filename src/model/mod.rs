@@ -26,6 +26,7 @@ mod recipient;
 mod related_objects;
 mod revision;
 mod rules;
+mod run;
 mod saved;
 mod scheduling;
 mod script;
@@ -82,14 +83,13 @@ pub use related_objects::{
 };
 pub use revision::{ChangedField, LastChange, Revision, TemplateDifference, is_other_program};
 pub use rules::{Allow, Rule};
+pub use run::{Ending, MigratedVolume, RunState, UnfinishedRun, newer_program};
 pub(crate) use saved::SavedCopy;
 pub use scheduling::{
     Amounts, AntiAffinityTerm, Lifetime, SchedulingRules, Toleration, peak_amount,
 };
 pub use script::{Outcome, Script};
-pub use snapshot::{
-    Answer, Gap, POOLER_PROBE, Probe, ProbeOutput, Resource, RunState, Snapshot, UnfinishedRun,
-};
+pub use snapshot::{Answer, Gap, POOLER_PROBE, Probe, ProbeOutput, Resource, Snapshot};
 pub use source::VolumeSource;
 pub use storage::{
     Claim, ClaimReference, DATA_SINCE_ANNOTATION, Expansion, FENCE_LABEL, KEEPER_LABEL, NodeTerm,

@@ -1,13 +1,18 @@
 //! Writes that an unfinished run has paused.
 
-use super::{NodeName, PodName, WorkloadName};
+use serde::{Deserialize, Serialize};
+
+use super::{NodeName, PodName, WorkloadName, deserialize_name};
 
 /// A pause of writes that a journal shows. The members show whether it still lasts.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
 pub struct WritePause {
     /// The StatefulSet that has the journal.
     pub set: WorkloadName,
     /// The ID of the run.
+    #[serde(deserialize_with = "deserialize_name")]
     pub run: String,
     /// Whether the journal exists only on this machine.
     pub is_local: bool,
@@ -19,7 +24,9 @@ pub struct WritePause {
 }
 
 /// The direction in which a run leaves its pause.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
 pub enum WayOut {
     Resume,
     Undo,

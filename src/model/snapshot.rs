@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 use super::{
     Attachment, Autoscaler, Claim, ContainerLog, ContainerName, CsiNode, Deployment, Endpoint,
     Event, Heartbeat, Known, LastChange, Meta, Namespace, NetworkPolicy, Node, Obstacle, Oversized,
-    Pdb, Pod, PodName, Service, StorageClass, StrandedPod, Uid, Volume, VolumeUsage, Workload,
-    WritePause,
+    Pdb, Pod, PodName, Service, StorageClass, StrandedPod, Uid, UnfinishedRun, Volume, VolumeUsage,
+    Workload,
 };
 
 /// All data that was read at one moment.
@@ -491,69 +491,6 @@ impl Snapshot {
     }
 }
 
-/// A run of this program that did not end.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct UnfinishedRun {
-    /// The uid of its StatefulSet.
-    pub workload: Uid,
-    /// Its purpose and its state, as a fragment: "promote db-0 -> db-1 stopped at step 3 of 8".
-    pub summary: String,
-    /// The steps that were started and that an undo would revert.
-    pub changes: Vec<String>,
-    /// The members that it stops, starts or gives another role.
-    pub members: Vec<PodName>,
-    /// The member that it stops for `debug`, or for the undo of that.
-    pub debugged: Option<PodName>,
-    /// The member at whose start it has stopped. `debug` may repair that one.
-    pub not_started: Option<PodName>,
-    /// The failed node without which it cannot continue, if it may be abandoned instead.
-    pub awaited_node: Option<super::NodeName>,
-    /// Whether `resume` is an alternative to the undo that it needs.
-    pub may_resume: bool,
-    /// Whether it changes the primary.
-    pub moves_primary: bool,
-    /// Set if it has paused writes, and has not resumed them.
-    pub write_pause: Option<WritePause>,
-    /// Whether a failover may start, and abandons it.
-    pub yields_to_failover: bool,
-    /// What it needs.
-    pub state: RunState,
-}
-
-impl RunState {
-    /// Whether no other change of the database can start.
-    pub fn blocks_changes(self) -> bool {
-        !matches!(self, Self::Abandoned { .. } | Self::PrimaryEvicted)
-    }
-}
-
-/// The state of an [`UnfinishedRun`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RunState {
-    /// Its process holds the lock.
-    Running,
-    /// It has stopped, and should be completed.
-    NeedsResume,
-    /// It has stopped before a promotion, or cannot be completed, and should be reverted.
-    NeedsUndo,
-    /// It is a migration whose member has got another volume, because another user has deleted its
-    /// PVC.
-    NeedsOverride {
-        /// The command that returns the member to its data: `resume` or `undo`.
-        command: &'static str,
-        /// The value of its flag `--volume`.
-        volume: &'static str,
-    },
-    /// It is a promotion that was abandoned, and no later one has removed its temporary settings.
-    Abandoned {
-        /// Whether the old primary must not start unchanged: the candidate may have been promoted,
-        /// or has newer data.
-        needs_fence: bool,
-    },
-    /// It is the latest change: a migration that was abandoned after it had evicted the primary.
-    PrimaryEvicted,
-}
-
 /// The resources in a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -574,7 +511,6 @@ pub enum Resource {
     /// Nodes.
     Nodes,
     /// PodDisruptionBudgets.
-    #[serde(alias = "budgets")]
     Pdbs,
     /// HorizontalPodAutoscalers.
     Autoscalers,
@@ -597,7 +533,6 @@ pub enum Resource {
     /// The Leases of nodes that are down.
     Heartbeats,
     /// The pods of nodes that are down, in every namespace.
-    #[serde(alias = "neighbours")]
     StrandedPods,
     /// The journals of this program.
     Runs,

@@ -222,6 +222,13 @@ pub enum Effect {
         /// The member whose volumes it mounts.
         member: PodName,
     },
+    /// Taints a node to keep a member from starting there, or removes that taint. Only a
+    /// [converted](super::Plan::converted_from) plan has it.
+    FormerTaint {
+        node: ObjectRef,
+        member: PodName,
+        tainted: bool,
+    },
 }
 
 /// A PVC of a member, and its PV.
@@ -436,6 +443,14 @@ impl std::fmt::Display for Effect {
             } => {
                 write!(f, "remove the out-of-service taint from node/{}", node.name)
             }
+            Self::FormerTaint {
+                node,
+                member,
+                tainted: true,
+            } => write!(f, "taint node/{} to keep {member} down", node.name),
+            Self::FormerTaint { node, member, .. } => {
+                write!(f, "remove the taint for {member} from node/{}", node.name)
+            }
             Self::Hold { member } => write!(f, "hold {member}: keep it down once it stops"),
             Self::Release { member, .. } => write!(f, "release {member}: let it start"),
             Self::Fence {
@@ -613,6 +628,7 @@ impl Effect {
             | Self::Release { member, .. }
             | Self::Fence { member, .. }
             | Self::OutOfService { member, .. }
+            | Self::FormerTaint { member, .. }
             | Self::DeleteHelperPod { member, .. } => {
                 vec![member.as_str()]
             }
@@ -715,7 +731,7 @@ impl Effect {
                 vec![Permission::new("get", "apps", "statefulsets")],
             ]
             .concat(),
-            Self::Cordon { .. } | Self::OutOfService { .. } => {
+            Self::Cordon { .. } | Self::OutOfService { .. } | Self::FormerTaint { .. } => {
                 vec![
                     Permission::new("get", "", "nodes"),
                     Permission::new("patch", "", "nodes"),

@@ -307,6 +307,7 @@ impl Effect {
                 };
                 vec![Touch::Node(&node.name, usage)]
             }
+            Self::FormerTaint { node, .. } => vec![Touch::Node(&node.name, NodeUse::Mention)],
             Self::Debug { target, .. } => target.touches(),
             Self::Relocate { stage, relocation } => of_relocation(*stage, relocation),
             Self::SetReplicas { .. }

@@ -33,6 +33,7 @@ mod restart;
 mod run;
 mod sequence;
 mod step;
+mod stored;
 mod summary;
 
 use jiff::Timestamp;
@@ -75,13 +76,15 @@ pub use relocation::{
 };
 pub use resize::{CopyOptions, ResizeEffect, Resized, Resources, StorageChange, VolumeChange};
 pub use restart::{RestartKind, Revert, RollingRestart};
-pub use run::{JournalEntry, JournalEvent, Progress, ROLES_KNOWN_FOR, Run, RunStatus, Unreadable};
+pub use run::{JournalEntry, JournalEvent, Progress, ROLES_KNOWN_FOR, Run, RunStatus};
 pub use sequence::{Drain, MigrateOptions, Sequence};
 pub use step::{Reversal, Step, Timeout, Undo, When};
+pub use stored::{NewerFormat, Outcome, Unreadable};
 pub use summary::{Comparison, Consequences, Estimate, Summary};
 
-/// The version of the stored format. Journals of other versions are refused.
-pub const FORMAT: u32 = 6;
+/// The number of the shape in which plans and their entries are stored. `conversion` reads the
+/// earlier ones.
+pub const FORMAT: u32 = 7;
 
 /// Why a failover that has not fenced the failed primary cannot continue after an interruption.
 pub const OUTDATED_DATA_LOSS: &str = "the failed primary was not stopped, and may have accepted \
@@ -400,6 +403,10 @@ pub struct DownMember {
 pub struct Plan {
     /// [`FORMAT`].
     pub format: u32,
+    /// The format of a stored plan that was converted without its checks and scripts. Such a plan
+    /// is never executed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub converted_from: Option<u32>,
     /// The run that the plan is for.
     pub id: RunId,
     /// Stored, so that the local copy of a plan that was made from a foreign one proves nothing. A

@@ -378,6 +378,7 @@ fn reword_effect(effect: &mut Effect) {
         | Effect::Rebind(_)
         | Effect::Adopt(_)
         | Effect::OutOfService { .. }
+        | Effect::FormerTaint { .. }
         | Effect::DeletePod { .. }
         | Effect::Evict { .. }
         | Effect::Relocate { .. }

@@ -256,6 +256,7 @@ fn stops_member(effect: &Effect) -> bool {
             | Effect::Evict { .. }
             | Effect::Fence { fenced: true, .. }
             | Effect::OutOfService { tainted: true, .. }
+            | Effect::FormerTaint { tainted: true, .. }
             | Effect::Rebind(_)
             | Effect::Relocate {
                 stage: Stage::Swap,

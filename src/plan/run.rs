@@ -4,7 +4,7 @@ use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Effect, FORMAT, Goal, OnFailure, OnInterruption, Plan, ResizeEffect, RunId, Sequence, Stage,
+    Effect, Goal, OnFailure, OnInterruption, Outcome, Plan, ResizeEffect, RunId, Sequence, Stage,
     Step, Undo, UndoRules,
 };
 use crate::model::{PodName, Rule};
@@ -58,7 +58,7 @@ pub enum JournalEvent {
 }
 
 impl JournalEvent {
-    fn step(&self) -> Option<usize> {
+    pub(super) fn step(&self) -> Option<usize> {
         match self {
             Self::Began { step }
             | Self::Done { step }
@@ -110,56 +110,7 @@ pub enum RunStatus {
     Abandoned,
 }
 
-/// Why a journal cannot be read.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Unreadable {
-    /// Another version of this program wrote it.
-    #[error("the journal has format {0}; this version reads only format {FORMAT}")]
-    Format(u64),
-    /// It is damaged, or not a journal.
-    #[error("cannot read the journal: {}", Quote::brief(.0))]
-    Broken(String),
-    /// It is not a run of this program for this StatefulSet.
-    #[error(
-        "the journal is forged, or was copied from another StatefulSet: {}",
-        Quote::brief(.0).unmarked()
-    )]
-    Invalid(String),
-}
-
 impl Run {
-    /// Reads a stored plan and its entries, one per line.
-    ///
-    /// # Errors
-    /// If they have another format or are damaged.
-    pub fn read(plan: &str, entries: &str) -> Result<Self, Unreadable> {
-        let broken = |error: serde_json::Error| Unreadable::Broken(error.to_string());
-        let value: serde_json::Value = serde_json::from_str(plan).map_err(broken)?;
-        match value.get("format").and_then(serde_json::Value::as_u64) {
-            Some(format) if format == u64::from(FORMAT) => {}
-            Some(format) => return Err(Unreadable::Format(format)),
-            None => return Err(Unreadable::Broken("format is missing".to_owned())),
-        }
-
-        let plan: Plan = serde_json::from_value(value).map_err(broken)?;
-        let entries: Vec<JournalEntry> = entries
-            .lines()
-            .map(serde_json::from_str)
-            .collect::<Result<_, _>>()
-            .map_err(broken)?;
-        let steps = plan.step_count();
-        if entries
-            .iter()
-            .filter_map(|entry| entry.event.step())
-            .any(|step| step > steps)
-        {
-            return Err(Unreadable::Broken(
-                "an entry refers to a step that does not exist".to_owned(),
-            ));
-        }
-        Ok(Self { plan, entries })
-    }
-
     /// Returns the progress of a step.
     pub fn progress(&self, step: usize) -> Progress {
         let mut progress = Progress::Waiting;
@@ -203,22 +154,7 @@ impl Run {
 
     /// Whether it can be resumed.
     pub fn is_unfinished(&self) -> bool {
-        self.unfinished_summary().is_some()
-    }
-
-    /// Describes its purpose and its state, if it can be resumed: "promote db-0 -> db-1 stopped at
-    /// step 3 of 8: timed out".
-    pub fn unfinished_summary(&self) -> Option<String> {
-        let goal = &self.plan.goal;
-        let steps = self.plan.step_count();
-        match self.status() {
-            RunStatus::Open => Some(format!("{goal}, {}/{steps} steps done", self.steps_done())),
-            RunStatus::Stopped { step, why } => Some(format!(
-                "{goal} stopped at step {} of {steps}: {why}",
-                step + 1
-            )),
-            RunStatus::Finished | RunStatus::Undone { .. } | RunStatus::Abandoned => None,
-        }
+        self.outcome() == Outcome::Open
     }
 
     /// Whether `resume` has been tried.

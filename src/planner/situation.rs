@@ -108,6 +108,7 @@ impl<'a> Situation<'a> {
 
         Plan {
             format: FORMAT,
+            converted_from: None,
             origin: Origin::Own,
             id,
             made_at: now,

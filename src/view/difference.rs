@@ -330,6 +330,7 @@ mod tests {
     fn plan(from: u32, steps: Vec<Step>, notes: &[&str]) -> Plan {
         Plan {
             format: FORMAT,
+            converted_from: None,
             origin: crate::plan::Origin::Own,
             id: RunId("one".to_owned()),
             made_at: Timestamp::UNIX_EPOCH,

@@ -3,10 +3,10 @@
 use anstyle::Style;
 
 use super::paragraph::Paragraph;
-use super::style::{BAD, DIM, GOOD, PLAIN, WARNING};
+use super::style::{BAD, DIM, GOOD, HEADLINE, PLAIN, WARNING};
 use super::table::{self, Cell, Column};
 use super::{Layout, Screen};
-use crate::plan::{Check, Goal, MemberIs, Run, RunStatus, Unreadable, quote_author};
+use crate::plan::{Check, Goal, MemberIs, Outcome, Run, RunStatus, Unreadable, quote_author};
 
 /// A run in the journal.
 pub struct Line {
@@ -87,6 +87,30 @@ pub fn history(lines: &[Line], layout: Layout, screen: &Screen) -> String {
     out
 }
 
+/// Writes a run of which a conversion has kept only the steps.
+pub fn converted_run(run: &Run, screen: &Screen) -> String {
+    let mut out = String::new();
+    let mut write = |body: &str, body_style| {
+        let paragraph = Paragraph {
+            prefix: "",
+            prefix_style: PLAIN,
+            body,
+            body_style,
+            indent: 2,
+        };
+        paragraph.write(&mut out, screen);
+    };
+    write(&super::plan::headline(&run.plan), HEADLINE);
+    if let Some(format) = run.plan.converted_from {
+        let note = format!("its journal has format {format}, so only its steps are shown");
+        write(&note, DIM);
+    }
+    if run.is_foreign() {
+        write(&super::foreign::warning(&run.plan.id), WARNING);
+    }
+    out + &super::plan::run(run, screen)
+}
+
 /// The run that was undone shows that in its own outcome.
 fn operation(goal: &Goal) -> String {
     match goal {
@@ -141,6 +165,15 @@ fn has_ended_before_start(run: &Run) -> bool {
 fn outcome(run: &Result<Run, Unreadable>) -> (String, Style, Option<String>) {
     let run = match run {
         Ok(run) => run,
+        Err(Unreadable::Newer(newer)) => {
+            let (word, style) = match newer.outcome {
+                Outcome::Open => ("unfinished", WARNING),
+                Outcome::Done => ("done", GOOD),
+                Outcome::Undone => ("undone", PLAIN),
+                Outcome::Abandoned => ("abandoned", WARNING),
+            };
+            return (word.to_owned(), style, Some(newer.to_string()));
+        }
         Err(error) => return (error.to_string(), BAD, None),
     };
     match run.status() {

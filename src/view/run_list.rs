@@ -5,7 +5,7 @@ use serde::Serialize;
 use super::history::{Line, started_by};
 use super::json::API_VERSION;
 use crate::model::{Namespace, WorkloadName};
-use crate::plan::{JournalEntry, Progress, Run, RunStatus, WorkloadRef};
+use crate::plan::{self, JournalEntry, Progress, Run, RunStatus, Unreadable, WorkloadRef};
 
 /// The output of `history -o json`.
 #[derive(Serialize)]
@@ -81,6 +81,15 @@ fn item(set: WorkloadRef, line: &Line) -> Item {
         Ok(RunStatus::Stopped { why, .. }) => (Outcome::Stopped, Some(why)),
         Ok(RunStatus::Undone { .. }) => (Outcome::Undone, None),
         Ok(RunStatus::Abandoned) => (Outcome::Abandoned, None),
+        Err(Unreadable::Newer(newer)) => {
+            let outcome = match newer.outcome {
+                plan::Outcome::Open => Outcome::Open,
+                plan::Outcome::Done => Outcome::Done,
+                plan::Outcome::Undone => Outcome::Undone,
+                plan::Outcome::Abandoned => Outcome::Abandoned,
+            };
+            (outcome, Some(newer.to_string()))
+        }
         Err(error) => (Outcome::Unreadable, Some(error.to_string())),
     };
     let run = line.run.as_ref().ok();

@@ -8,8 +8,8 @@ use kubectl_stateful::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES};
 use kubectl_stateful::execute::{ExecutionOptions, Interrupt, StopReason, execute};
 use kubectl_stateful::model::{Allow, Overrides};
 use kubectl_stateful::plan::{
-    AppliedWhen, Check, Consent, Effect, Event, JournalEntry, JournalEvent, Phase, Plan, Progress,
-    Run, RunId, RunStatus, Step, Timeout, Undo, When,
+    AppliedWhen, Check, Consent, Effect, Event, FORMAT, JournalEntry, JournalEvent, Phase, Plan,
+    Progress, Run, RunId, RunStatus, Step, Timeout, Undo, When,
 };
 use kubectl_stateful::planner::{ScaleDown, Situation, scale_down, undo};
 
@@ -338,11 +338,11 @@ fn damaged_and_newer_journals_are_refused() {
     let text = serde_json::to_string(&plan).unwrap();
     let run = Run::read(&text, "").unwrap();
     assert_eq!(run.plan, plan);
-    let newer = text.replacen("\"format\":6", "\"format\":7", 1);
+    let newer = text.replacen(&format!("\"format\":{FORMAT}"), "\"format\":99", 1);
     let refused = Run::read(&newer, "").unwrap_err().to_string();
-    assert_eq!(
-        refused,
-        "the journal has format 7; this version reads only format 6"
+    assert!(
+        refused.starts_with("the journal has format 99, which needs a later kubectl-stateful"),
+        "{refused}"
     );
     for end in 0..text.len() {
         assert!(Run::read(&text[..end], "").is_err(), "cut at {end}");

@@ -21,6 +21,7 @@ type RecordedRequest = (String, String, Value);
 fn plan() -> Plan {
     Plan {
         format: FORMAT,
+        converted_from: None,
         origin: Origin::Own,
         id: RunId("one".to_owned()),
         made_at: Timestamp::UNIX_EPOCH,

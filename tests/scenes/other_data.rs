@@ -32,7 +32,7 @@ fn on_plain_claim(name: &str, image: &str, replicas: u32, claim: &str) -> Value 
     workload
 }
 
-fn with_deployment() -> Scene {
+pub(crate) fn with_deployment() -> Scene {
     let scene = postgres();
     scene.cluster(|cluster| cluster.make_node("node-4"));
     add_old_claim(&scene, "wiki-db");

@@ -347,7 +347,7 @@ impl<'a> Running<'a> {
             .iter()
             .find(|pod| self.old.has_outdated_volumes(pod));
         let detail = match (run, outdated) {
-            (Some(run), _) => run.summary.clone(),
+            (Some(run), _) => run.evidence(),
             (None, Some(pod)) => format!("{} has not restarted with its new PVCs", pod.meta.name),
             (None, None) => return None,
         };

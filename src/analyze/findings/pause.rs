@@ -73,7 +73,7 @@ pub(super) fn find(
         .iter()
         .find(|set| set.workload.meta.uid == run.workload)?;
     let finding = Finding::sentence(Severity::Critical, Code::WritesDown, set.workload, alarm)
-        .evidence(&run.summary);
+        .evidence(run.evidence());
     let end_pause = set.plugin(Request::EndPause(pause.clone()));
     if let Some(node) = &pause.lost_node {
         let resume = Request::EndPause(WritePause {
@@ -125,7 +125,7 @@ pub(super) fn find_for_debug(
         .find(|set| set.workload.meta.uid == run.workload)?;
     let alarm = Writes::Down.alarm()?;
     let finding = Finding::sentence(Severity::Critical, Code::WritesDown, set.workload, alarm)
-        .evidence(&run.summary);
+        .evidence(run.evidence());
     if run.state == RunState::Running {
         return Some(finding.why(format!(
             "{member} is stopped for `debug`, and starts when that has ended"

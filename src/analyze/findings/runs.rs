@@ -8,9 +8,10 @@ use super::workload::nodes;
 use crate::analyze::facts::context::{ClaimContext, DatabaseContext, OrdinalContext, SetContext};
 use crate::analyze::facts::{Facts, state};
 use crate::model::{
-    Call, Change, Claim, Code, Command, FENCE_FINALIZER, Finding, HELPER_LABEL, Pod, PodManagement,
-    PodName, RELOCATION_TAINT, Request, Resource, RunState, Severity, Subject, Taint, Topology,
-    UnfinishedRun, Variant, Volume, copy_claim_name, relocation_taint_value, retained_for,
+    Call, Change, Claim, Code, Command, Ending, FENCE_FINALIZER, Finding, HELPER_LABEL, Pod,
+    PodManagement, PodName, RELOCATION_TAINT, Request, Resource, RunState, Severity, Subject,
+    Taint, Topology, UnfinishedRun, Variant, Volume, copy_claim_name, newer_program,
+    relocation_taint_value, retained_for,
 };
 use crate::phrase::kubectl;
 
@@ -167,21 +168,30 @@ pub(crate) fn find(
         .filter(|run| run.workload == context.workload.meta.uid)
     {
         let finding = |severity, code, predicate| {
-            Finding::new(severity, code, context.workload, predicate).evidence(&run.summary)
+            Finding::new(severity, code, context.workload, predicate).evidence(run.evidence())
         };
         let changes = if run.changes.is_empty() {
             "no temporary ones".to_owned()
         } else {
             run.changes.join("; ")
         };
+        let (severity, blocked) = match member_kept_down(database) {
+            Some(member) => (Severity::Critical, format!("{member} stays down until")),
+            None => (
+                Severity::Warning,
+                "no other change can start before".to_owned(),
+            ),
+        };
+        if let Some(ending) = &run.other_version
+            && run.state != RunState::Running
+        {
+            let unfinished = finding(severity, Code::UnfinishedRun, "has an unfinished run");
+            findings.push(of_other_version(
+                context, unfinished, ending, &blocked, &changes,
+            ));
+            continue;
+        }
         let stopped = |request: Request| {
-            let (severity, blocked) = match member_kept_down(database) {
-                Some(member) => (Severity::Critical, format!("{member} stays down until")),
-                None => (
-                    Severity::Warning,
-                    "no other change can start before".to_owned(),
-                ),
-            };
             finding(severity, Code::UnfinishedRun, "has an unfinished run")
                 .why(format!(
                     "{blocked} `{}`; changes still in effect: {changes}",
@@ -212,7 +222,7 @@ pub(crate) fn find(
                 context.plugin(Request::Resume(set())),
             ),
             RunState::NeedsUndo => stopped(Request::Undo(set())),
-            RunState::NeedsOverride { command, volume } => finding(
+            RunState::NeedsOverride { way_out, volume } => finding(
                 Severity::Critical,
                 Code::UnfinishedRun,
                 "has an unfinished run",
@@ -225,7 +235,7 @@ pub(crate) fn find(
                 "restart it with its data; the present volume is retained with its writes",
                 Command::from(Call::Line(kubectl(
                     "stateful {} {} --volume {} -n {}",
-                    &[&command, &set(), &volume, &context.namespace()],
+                    &[&way_out.subcommand(), &set(), &volume, &context.namespace()],
                 ))),
             ),
             RunState::PrimaryEvicted => continue,
@@ -267,6 +277,38 @@ pub(crate) fn find(
         saved::find(context, findings);
         find_stale_volumes(context, findings);
         find_early_routes(context, findings);
+    }
+}
+
+/// Says which program can end a run that this one cannot resume. `blocked` begins that sentence.
+fn of_other_version(
+    context: &SetContext<'_>,
+    unfinished: Finding,
+    ending: &Ending,
+    blocked: &str,
+    changes: &str,
+) -> Finding {
+    match ending {
+        Ending::Newer { version } => {
+            let program = newer_program(Some(version));
+            unfinished.why(format!("{blocked} it is ended with {program}"))
+        }
+        Ending::Older {
+            commit,
+            awaited_claim: Some(claim),
+        } => unfinished.why(format!(
+            "pvc/{claim} is half replaced, and only the build of commit {commit} can resume or \
+             undo the run; changes still in effect: {changes}"
+        )),
+        Ending::Older { commit, .. } => unfinished
+            .why(format!(
+                "{blocked} it is ended; only the build of commit {commit} can resume or undo it; \
+                 changes still in effect: {changes}"
+            ))
+            .option(
+                "without that build, end the run, and keep its changes",
+                context.plugin(Request::Abandon(context.workload.name())),
+            ),
     }
 }
 

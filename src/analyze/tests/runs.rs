@@ -14,18 +14,9 @@ fn without_db_0(states: &[RunState], role_of_db_1: Role) -> TestCluster {
     cluster.member(0).role = Known::Unknown("not running".to_owned());
     cluster.member(1).role = Known::Value(role_of_db_1);
     let run = |&state| UnfinishedRun {
-        workload: workload.clone(),
-        summary: String::new(),
-        changes: Vec::new(),
         members: vec!["db-0".into()],
-        may_resume: false,
         moves_primary: true,
-        write_pause: None,
-        debugged: None,
-        not_started: None,
-        awaited_node: None,
-        yields_to_failover: false,
-        state,
+        ..UnfinishedRun::new(workload.clone(), String::new(), state)
     };
     cluster.snapshot.runs = Some(states.iter().map(run).collect());
     cluster

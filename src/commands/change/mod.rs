@@ -29,6 +29,7 @@ pub(super) use self::trust::warn_foreign;
 use super::Context;
 use super::journal_args::{
     JournalArgs, journal_failure, resume_hint, warn_unreadable_journals, with_recovery_hints,
+    with_unreadable_hint,
 };
 use super::plan_input::PlanInput;
 use crate::analyze::Criteria;
@@ -608,14 +609,17 @@ impl Change<'_> {
             "run {} of statefulset/{}{local} is unfinished{foreign}",
             open.id, workload.name
         );
-        let run = open.run.as_ref().ok();
-        let snapshot = match run {
-            Some(run) => self.read_objects(&run.plan).await,
-            None => None,
+        let run = match &open.run {
+            Ok(run) => run,
+            Err(error) => {
+                let failure = Failure::new(FailureKind::Locked, format!("{message}: {error}"));
+                return with_unreadable_hint(failure, open, journals);
+            }
         };
+        let snapshot = self.read_objects(&run.plan).await;
         let failure = with_recovery_hints(
             Failure::new(FailureKind::Locked, message),
-            run.map(|run| planner::InEffect::of(run, snapshot.as_ref())),
+            planner::InEffect::of(run, snapshot.as_ref()),
             workload,
             open.location,
         );

@@ -33,6 +33,32 @@ pub(in crate::commands) struct Choices {
 }
 
 impl Change<'_> {
+    /// Refuses to resume or undo a run whose checks and scripts this version no longer has.
+    pub(in crate::commands) async fn require_executable(
+        &self,
+        run: &Run,
+        journals: &Journals<'_>,
+    ) -> Result<(), Failure> {
+        let Some(format) = run.plan.converted_from else {
+            return Ok(());
+        };
+        let failure = Failure::refused(format!(
+            "run {} ({}) has journal format {format}, whose steps this version cannot run",
+            run.plan.id, run.plan.goal
+        ));
+        if !run.is_unfinished() {
+            return Err(failure);
+        }
+        let snapshot = self.read_objects(&run.plan).await;
+        let state = InEffect::of(run, snapshot.as_ref());
+        Err(with_recovery_hints(
+            failure,
+            state,
+            &journals.workload,
+            journals.location,
+        ))
+    }
+
     /// Continues an interrupted run.
     pub(in crate::commands) async fn resume(
         &self,
@@ -442,6 +468,16 @@ impl Change<'_> {
             )));
         }
 
+        // That run may have been a promotion too.
+        if let Some(later) = runs.unknown_run_after(&run.plan.id)
+            && !run.is_unfinished()
+        {
+            found.push(Rule::Changed.permanent(format!(
+                "run {} may be out of date: a later version has made run {} afterwards",
+                run.plan.id, later.id
+            )));
+        }
+
         if !undo.phases.is_empty() {
             found.extend(Box::pin(self.check_roles(undo, run, find_writer)).await?);
         }
@@ -567,7 +603,7 @@ impl Change<'_> {
             let failure = Failure::refused(why);
             return Err(with_recovery_hints(
                 failure,
-                Some(state),
+                state,
                 workload,
                 journals.location,
             ));

@@ -338,7 +338,7 @@ impl Change<'_> {
         let snapshot = self.read_objects(&run.plan).await;
         with_recovery_hints(
             Failure::new(kind, message),
-            Some(InEffect::of(run, snapshot.as_ref())),
+            InEffect::of(run, snapshot.as_ref()),
             &journals.workload,
             journals.location,
         )

@@ -400,7 +400,7 @@ impl<'a> Needs<'a> {
                 self.command();
             }
             Effect::DeleteHelperPod { helper, .. } => self.delete(Kind::Pod, helper),
-            Effect::Wait { .. } => {}
+            Effect::Wait { .. } | Effect::FormerTaint { .. } => {}
         }
     }
 

@@ -11,12 +11,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::archive::Info;
+use crate::archive::info::{FORMAT as REPORT_FORMAT, Info};
+use crate::conversion::journal::OLDEST_RESUMABLE;
 use crate::plan::{FORMAT, JournalEntry, Plan};
-
-/// The oldest format of journals whose runs can be resumed and undone.
-const OLDEST_RESUMABLE: u32 = 6;
-const REPORT_FORMAT: u32 = 1;
 
 #[derive(JsonSchema)]
 #[expect(dead_code, reason = "only its schema is used")]
@@ -37,7 +34,7 @@ struct Shape {
 impl Shape {
     fn of<T: JsonSchema>() -> Self {
         let mut schema = schemars::schema_for!(T).to_value();
-        paths::remove_comments(&mut schema);
+        remove_comments(&mut schema);
         Self {
             operations: BTreeMap::new(),
             schema,
@@ -66,6 +63,17 @@ impl Shape {
             lines.insert(format!("operation {name} {types}"));
         }
         lines
+    }
+}
+
+/// Removes what comes from doc comments. A field may have the same name, but is an object.
+fn remove_comments(schema: &mut Value) {
+    if let Some(fields) = schema.as_object_mut() {
+        fields
+            .retain(|key, value| !(value.is_string() && (key == "description" || key == "title")));
+        fields.values_mut().for_each(remove_comments);
+    } else if let Some(items) = schema.as_array_mut() {
+        items.iter_mut().for_each(remove_comments);
     }
 }
 

@@ -18,17 +18,6 @@ pub(super) fn of(schema: &Value) -> BTreeSet<String> {
     walk.lines
 }
 
-/// Removes what comes from doc comments. A field may have the same name, but is an object.
-pub(super) fn remove_comments(schema: &mut Value) {
-    if let Some(fields) = schema.as_object_mut() {
-        fields
-            .retain(|key, value| !(value.is_string() && (key == "description" || key == "title")));
-        fields.values_mut().for_each(remove_comments);
-    } else if let Some(items) = schema.as_array_mut() {
-        items.iter_mut().for_each(remove_comments);
-    }
-}
-
 struct Walk<'s> {
     root: &'s Value,
     /// The definitions that contain the current one.

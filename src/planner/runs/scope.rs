@@ -2,6 +2,7 @@
 //! (docs/security.md).
 
 use crate::analyze::{POD_NAME_LABEL, group_by_objects, is_primary_label};
+use crate::conversion::journal::FORMER_OPERATION;
 use crate::engines;
 use crate::model::{
     AddressList, Endpoint, Pod, PodName, Recipient, Resource, Snapshot, Volume, Workload,
@@ -68,6 +69,13 @@ fn validate_effect(plan: &Plan, effect: &Effect) -> Result<(), String> {
         )?;
     }
 
+    // A converted plan is only shown, so only what it can put on a screen matters.
+    if plan.converted_from.is_some() {
+        let mut operations = effect.operations().into_iter();
+        let is_converted = operations.all(|(_, operation)| operation.name == FORMER_OPERATION);
+        return require(is_converted, "it has a command that no conversion makes");
+    }
+
     for (_, operation) in effect.operations() {
         engines::argv(operation)?;
         if engines::is_hook(operation)
@@ -96,6 +104,7 @@ fn validate_effect(plan: &Plan, effect: &Effect) -> Result<(), String> {
                     .is_none_or(crate::plan::FieldChange::is_valid)
         }
         _ if plan.is_recreation() => false,
+        Effect::FormerTaint { .. } => false,
         Effect::SetServiceSelector { key, .. } => key == POD_NAME_LABEL,
         Effect::EarlyRoute { route, .. } => {
             is_name(route.container.as_str())

@@ -1,5 +1,11 @@
-//! What other versions have stored. `tests/stored/README.md` describes the recordings.
+//! What users have stored and typed keeps working. `tests/stored/README.md` describes the recordings.
 
+mod interface;
 mod jobs;
+mod newer;
+mod older;
+#[path = "../../../src/journal/tests/paths.rs"]
+mod paths;
 mod recording;
 mod replay;
+mod reports;

@@ -21,6 +21,7 @@ enum Line {
     Disks(Disks),
     Replication(Replication),
     Ending(Ending),
+    History([String; 5]),
 }
 
 /// How the build that has made a recording went on from there.
@@ -38,6 +39,8 @@ pub(super) struct Recording {
     disks: Disks,
     replication: Option<Replication>,
     pub(super) endings: Vec<Ending>,
+    /// The rows of `history`, as a build has printed them whose runs cannot be resumed.
+    pub(super) history: Vec<[String; 5]>,
 }
 
 /// A path below `tests/stored`.
@@ -87,6 +90,7 @@ impl Recording {
                 Line::File(name, content) => drop(recording.files.insert(name, content)),
                 Line::Disks(disks) => recording.disks = disks,
                 Line::Replication(replication) => recording.replication = Some(replication),
+                Line::History(row) => recording.history.push(row),
                 Line::Ending(ending) => recording.endings.push(ending),
             }
         }

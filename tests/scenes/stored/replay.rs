@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use kubectl_stateful::conversion::journal::OLDEST_RESUMABLE;
 use kubectl_stateful::model::kept_claim;
 use serde_json::{Value, json};
 
@@ -14,9 +15,6 @@ use crate::running::Output;
 use crate::sample::sample;
 use crate::scene::Scene;
 use crate::sweep::for_each;
-
-/// The oldest format whose runs can be resumed and undone.
-const OLDEST_RESUMABLE: u32 = 6;
 
 /// The process of a recording has died on another machine, long ago.
 pub(super) fn run(scene: &Scene, command: &str) -> Output {

@@ -6,6 +6,7 @@ use itertools::Itertools;
 use crate::analyze::facts::context::{OrdinalContext, SetContext};
 use crate::analyze::facts::scheduling::{self, Conflict};
 use crate::analyze::facts::{Reach, reach, revisions};
+use crate::conversion::marks::is_fence_taint;
 use crate::model::{
     Change, Code, Finding, Form, Node, Remedy, Request, Resource, Severity, Variant, Verb,
 };
@@ -177,6 +178,18 @@ fn remedies(
     conflicts: &[Conflict<'_>],
 ) -> Vec<Remedy> {
     let name = &node.meta.name;
+    if node.taints.iter().any(|taint| is_fence_taint(&taint.key)) {
+        let keep = format!("keep the taint on {name}, which fences a failed primary");
+        let mut found = vec![Remedy::new(keep, None)];
+        if ordinal.pinned_to().is_some() {
+            found.push(Remedy::new(
+                "keep its volume, and give it a new one on another node",
+                context.plugin(Request::Rebuild(ordinal.name.clone())),
+            ));
+        }
+        return found;
+    }
+
     let describe = || crate::model::Command::read(Verb::Describe, "node {}", &[name]);
     let mend = |conflict: &Conflict<'_>| {
         Some(match conflict {

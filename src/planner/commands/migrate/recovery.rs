@@ -1,7 +1,8 @@
 //! Whether an interrupted copy can still be undone or resumed.
 
 use crate::model::{
-    Claim, HELPER_LABEL, Node, Pod, Resource, RunState, SWAPPED_LABEL, Snapshot, Verdict, Volume,
+    Claim, HELPER_LABEL, MigratedVolume, Node, Pod, Resource, RunState, SWAPPED_LABEL, Snapshot,
+    Verdict, Volume, WayOut,
 };
 use crate::plan::{
     Effect, JournalEvent, ObjectRef, Plan, Progress, RelocatedClaim, Relocation, Run, Stage,
@@ -177,8 +178,8 @@ pub fn migration_state(run: &Run, snapshot: &Snapshot) -> Option<RunState> {
             return None;
         }
         return Some(RunState::NeedsOverride {
-            command: "resume",
-            volume: "old",
+            way_out: WayOut::Resume,
+            volume: MigratedVolume::Old,
         });
     }
 
@@ -214,12 +215,12 @@ pub fn migration_state(run: &Run, snapshot: &Snapshot) -> Option<RunState> {
             RunState::NeedsResume
         }
         NewestData::Replaced(_) if is_swapped => RunState::NeedsOverride {
-            command: "resume",
-            volume: "new",
+            way_out: WayOut::Resume,
+            volume: MigratedVolume::New,
         },
         NewestData::Replaced(_) => RunState::NeedsOverride {
-            command: "undo",
-            volume: "old",
+            way_out: WayOut::Undo,
+            volume: MigratedVolume::Old,
         },
         NewestData::Old if run.progress(swap) != Progress::Done && !can_continue(run, &objects) => {
             RunState::NeedsUndo

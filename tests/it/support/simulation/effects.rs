@@ -162,6 +162,7 @@ impl World {
             },
             Effect::Release { member, .. } => self.release(number(member.as_str())),
             Effect::Wait { .. } => {}
+            Effect::FormerTaint { .. } => unreachable!("no planner makes it"),
             Effect::Rebind(_) | Effect::Adopt(_) | Effect::Poolers { .. } => {
                 unreachable!("only the live tests exchange volumes, and have poolers")
             }
