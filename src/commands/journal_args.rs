@@ -4,7 +4,7 @@ use super::Context;
 use crate::cluster::{Cluster, ClusterError};
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{JournalError, JournalLocation, Journals, StoredRun};
-use crate::model::{Command, Request, WayOut, labels_hint};
+use crate::model::{Command, Request, RunState, WayOut, labels_hint};
 use crate::phrase::{CommandLine, Text, kubectl, text};
 use crate::plan::WorkloadRef;
 use crate::planner::{InEffect, WayBack};
@@ -177,6 +177,14 @@ pub(super) fn with_recovery_hints(
         return failure.hint(undo);
     }
 
+    let with_replaced_member = state.state_with_replaced_member();
+    if with_replaced_member == Some(RunState::NeedsUndo) {
+        return failure.hint(undo);
+    }
+    if with_replaced_member == Some(RunState::NeedsAbandon) {
+        let abandon = command("undo --abandon", workload, location);
+        return failure.hint(text!("end the run, and keep its changes: {}", abandon));
+    }
     if let Some(node) = state.awaited_node() {
         let failure = failure.hint(text!("once node/{node} is back, {}", resume));
         return failure.hint(abandon_hint(workload, location));

@@ -5,3 +5,9 @@
 pub fn is_fence_taint(key: &str) -> bool {
     key.starts_with("kubectl-stateful.io/fenced-")
 }
+
+/// Whether the uid in the `claimRef` of a PV is the fence of journal format 3. It means the same as
+/// a reference to a keeper that was not created yet.
+pub fn is_fence_uid(uid: &str) -> bool {
+    uid == "fenced"
+}

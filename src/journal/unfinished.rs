@@ -35,12 +35,15 @@ impl Journals<'_> {
 
         let is_running =
             run.status() == RunStatus::Open && self.lock_conflict(stored).await.is_some();
+        let in_effect = InEffect::of(run, Some(snapshot));
         let state = if is_running {
             RunState::Running
         } else if run.on_interruption() != OnInterruption::Resume {
             RunState::NeedsUndo
         } else {
-            planner::migration_state(run, snapshot).unwrap_or(RunState::NeedsResume)
+            planner::migration_state(run, snapshot)
+                .or_else(|| in_effect.state_with_replaced_member())
+                .unwrap_or(RunState::NeedsResume)
         };
 
         let (planned, steps) = (&run.plan.goal, run.plan.step_count());
@@ -66,7 +69,6 @@ impl Journals<'_> {
             .workloads
             .iter()
             .find(|set| set.meta.uid == stored.workload.uid);
-        let in_effect = InEffect::of(run, Some(snapshot));
         // An eviction that was refused has paused nothing.
         let is_refused = run.unconfirmed_eviction().is_some() && !in_effect.has_stopped_member();
         let write_pause = super::write_pause(in_effect, stored.location).filter(|_| !is_refused);

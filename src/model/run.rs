@@ -108,6 +108,8 @@ pub enum RunState {
     NeedsResume,
     /// It has stopped before a promotion, or cannot be completed, and should be reverted.
     NeedsUndo,
+    /// Its next step is for a member that has other volumes now, and no undo leads past that.
+    NeedsAbandon,
     /// It is a migration whose member has got another volume, because another user has deleted its
     /// PVC.
     NeedsOverride {

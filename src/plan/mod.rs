@@ -396,6 +396,15 @@ pub struct DownMember {
     pub is_fenced: bool,
 }
 
+/// A replica that accepts writes, as in charts that make none read-only.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct WritableReplica {
+    pub pod: PodName,
+    /// The Services that select it.
+    pub services: Vec<String>,
+}
+
 /// All steps of a change, in order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -473,6 +482,10 @@ pub struct Plan {
     /// leave them out while that lasts.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unreachable: Vec<PodName>,
+    /// The replicas that accepted writes before the run. For the others, that is a sign of a
+    /// promotion by hand.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub writable_replicas: Vec<WritableReplica>,
     /// The former primaries that it does not let rejoin.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[serde(rename = "absent")] // the key in stored journals and in `-o json`

@@ -8,13 +8,14 @@ use crate::analyze::{Analysis, Criteria, is_kubelet_silent};
 use crate::engine::{Engine, ProbeAnswers, Recovery, RemovalRequest};
 use crate::engines;
 use crate::model::{
-    Accepted, Change, Claim, ClaimName, Command, ContainerName, ContainerSpec, Finding, Known,
-    Namespace, Node, NodeName, Objection, Pod, PodName, ProbeOutput, RETAINED_LABEL, Resource,
-    Role, Snapshot, Topology, Uid, Volume, VolumeName, Workload, retained_for,
+    Accepted, Change, Claim, ClaimName, Code, Command, ContainerName, ContainerSpec, Finding,
+    Known, Namespace, Node, NodeName, Objection, Pod, PodName, ProbeOutput, RETAINED_LABEL,
+    Resource, Role, Snapshot, Topology, Uid, Volume, VolumeName, Workload, retained_for,
 };
 use crate::phrase::{CommandLine, Text, kubectl};
 use crate::plan::{
     BoundVolume, FORMAT, Goal, ObjectRef, Origin, Plan, RunId, Stage, Step, Summary, WorkloadRef,
+    WritableReplica,
 };
 
 /// Additional time for the kubelet to stop a pod after its grace period, in seconds.
@@ -136,6 +137,7 @@ impl<'a> Situation<'a> {
             way_back_notes: Vec::new(),
             interim_notes: Vec::new(),
             unreachable: Vec::new(),
+            writable_replicas: self.writable_replicas(),
             left_down: Vec::new(),
             may_create_pod: None,
             stopped: None,
@@ -149,6 +151,26 @@ impl<'a> Situation<'a> {
                 .collect(),
             phases: Vec::new(),
         }
+    }
+
+    /// The replicas that would accept a write.
+    pub(super) fn writable_replicas(&self) -> Vec<WritableReplica> {
+        let mut found = Vec::new();
+        for member in &self.topology.members {
+            if self
+                .topology
+                .finding_about(&member.pod, Code::ReplicaWritable)
+                .is_some()
+                && let Some(pod) = self.pod(&member.pod)
+            {
+                let selecting = self.snapshot.services.iter().filter(|one| one.selects(pod));
+                found.push(WritableReplica {
+                    pod: member.pod.clone(),
+                    services: selecting.map(|one| one.meta.name.clone()).collect(),
+                });
+            }
+        }
+        found
     }
 
     /// `spec.replicas` of the StatefulSet.

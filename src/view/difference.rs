@@ -331,6 +331,7 @@ mod tests {
         Plan {
             format: FORMAT,
             converted_from: None,
+            writable_replicas: Vec::new(),
             origin: crate::plan::Origin::Own,
             id: RunId("one".to_owned()),
             made_at: Timestamp::UNIX_EPOCH,

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::meta::{Condition, ObjectMeta, ObjectReference, Requirement};
 use super::scalar::{Quantity, Time};
 use super::{Ignored, Object, convert_all, non_empty};
+use crate::conversion::marks::is_fence_uid;
 use crate::model::{self, ResizeStatus, Resource, Snapshot};
 use crate::phrase::name_or_quote;
 
@@ -327,6 +328,13 @@ impl From<Volume> for model::Volume {
             .node_affinity
             .and_then(|affinity| affinity.required)
             .unwrap_or_default();
+        let keeper = spec.claim_ref.as_ref().and_then(|claim| {
+            if is_fence_uid(&claim.uid) {
+                let volume = &raw.metadata.as_ref()?.name;
+                return Some(model::keeper_name(&claim.name, volume).into());
+            }
+            model::kept_claim(&claim.name).map(|_| claim.name.as_str().into())
+        });
         Self {
             is_static: raw
                 .metadata
@@ -337,11 +345,7 @@ impl From<Volume> for model::Volume {
             phase: status.phase,
             phase_since: status.last_phase_transition_time.and_then(Time::timestamp),
             message: status.message.into(),
-            keeper: spec
-                .claim_ref
-                .as_ref()
-                .filter(|claim| model::kept_claim(&claim.name).is_some())
-                .map(|claim| claim.name.as_str().into()),
+            keeper,
             claim: spec.claim_ref.map(|claim| model::ClaimReference {
                 namespace: claim.namespace.into(),
                 name: model::kept_claim(&claim.name).unwrap_or(&claim.name).into(),

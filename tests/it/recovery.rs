@@ -437,7 +437,7 @@ async fn sweep(
 }
 
 /// The effects that need no scenario.
-const NOT_SIMULATED: [&str; 9] = [
+const NOT_SIMULATED: [&str; 10] = [
     // The simulation has no revisions and no CSI drivers: `tests/scenes` has these.
     "FreezeRollout",
     "SetTemplate",
@@ -453,6 +453,7 @@ const NOT_SIMULATED: [&str; 9] = [
     "Poolers",
     // `tests/scenes/early_route.rs` kills runs whose route is open.
     "EarlyRoute",
+    "FormerTaint",
 ];
 
 #[tokio::test(start_paused = true)]

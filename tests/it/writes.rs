@@ -22,6 +22,7 @@ fn plan() -> Plan {
     Plan {
         format: FORMAT,
         converted_from: None,
+        writable_replicas: Vec::new(),
         origin: Origin::Own,
         id: RunId("one".to_owned()),
         made_at: Timestamp::UNIX_EPOCH,

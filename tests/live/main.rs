@@ -48,6 +48,7 @@ mod mysql_semi_sync;
 mod namespace_owner;
 mod nats;
 mod neighbour;
+mod open_runs;
 mod oracle;
 mod out_of_service;
 mod patroni;

@@ -113,6 +113,7 @@ mod new_volumes;
 mod next_pod;
 mod no_master;
 mod offline;
+mod open_runs;
 mod other_data;
 mod other_owners;
 mod pause;

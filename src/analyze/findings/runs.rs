@@ -222,6 +222,14 @@ pub(crate) fn find(
                 context.plugin(Request::Resume(set())),
             ),
             RunState::NeedsUndo => stopped(Request::Undo(set())),
+            RunState::NeedsAbandon => {
+                finding(severity, Code::UnfinishedRun, "has an unfinished run")
+                    .why(format!(
+                        "its next step is for a member whose PVCs were deleted; changes still in \
+                     effect: {changes}"
+                    ))
+                    .next(context.plugin(Request::Abandon(set())))
+            }
             RunState::NeedsOverride { way_out, volume } => finding(
                 Severity::Critical,
                 Code::UnfinishedRun,

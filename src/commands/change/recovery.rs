@@ -269,10 +269,7 @@ impl Change<'_> {
             volume,
             ..self.plan_undo(run).await?
         };
-        if run.plan.new_primary().is_some() {
-            let snapshot = self.read_objects(&run.plan).await;
-            InEffect::of(run, snapshot.as_ref()).omit_deleted_settings(&mut undo);
-        }
+        self.omit_replaced_replicas(run, &mut undo).await;
         // Without --run, this may be an older run than the user has in mind.
         if !run.is_unfinished() {
             let note = text!(
@@ -350,6 +347,13 @@ impl Change<'_> {
             &Interrupt::default(),
         ))
         .await
+    }
+
+    async fn omit_replaced_replicas(&self, run: &Run, undo: &mut Plan) {
+        if run.plan.new_primary().is_some() || run.plan.stopped.is_some() {
+            let snapshot = self.read_objects(&run.plan).await;
+            InEffect::of(run, snapshot.as_ref()).omit_replaced_replicas(undo);
+        }
     }
 
     async fn with_last_resort(
@@ -498,6 +502,9 @@ impl Change<'_> {
                 "run {} is ended, and has nothing to undo",
                 run.plan.id
             ));
+            for caveat in &undo.caveats {
+                self.context.ui.status(&format!("  {caveat}"));
+            }
             return Ok(None);
         }
         Box::pin(journals.open(undo.clone(), Some(run)))
@@ -694,10 +701,14 @@ impl Change<'_> {
         };
         // The undo stores the sequence of the run, so that `resume` can still continue the
         // sequence.
-        let undo = Plan {
+        let mut undo = Plan {
             part_of: run.plan.part_of.clone(),
             ..undo
         };
+        // That reads the cluster, for which a pause has no time.
+        if !run.is_in_pause() {
+            self.omit_replaced_replicas(run, &mut undo).await;
+        }
 
         // Runs often stop because a member has failed. The unknown role of that member must not
         // prevent restoring the primary.

@@ -12,6 +12,7 @@ use super::binding::{Bindings, RETRY_ANNOTATION, is_kept};
 use super::hold::Hold;
 use super::replacement::next_claim;
 use crate::cluster::{ClusterError, Pv, Pvc};
+use crate::conversion::marks::is_fence_uid;
 use crate::model::{
     FENCE_FINALIZER, FENCE_LABEL, HOLD_FINALIZER, KEEPER_LABEL, POSITION_ANNOTATION, keeper_name,
 };
@@ -24,7 +25,7 @@ const EXPLANATION: &str = "Lost on purpose, so that a former primary cannot star
 
 /// Whether the member of a PV cannot start with it.
 pub(super) fn is_fenced(volume: &Pv) -> bool {
-    volume.label(FENCE_LABEL).is_some() && is_kept(volume)
+    volume.label(FENCE_LABEL).is_some() && (is_kept(volume) || is_fence_uid(volume.claim_uid()))
 }
 
 /// The manifest of the PVC that keeps a volume which was taken from `claim`.
@@ -127,6 +128,11 @@ impl Fence<'_> {
                     volume.name()
                 )));
             }
+            let volume = if is_kept(&volume) {
+                volume
+            } else {
+                self.bindings.take_away(&volume, claim.name()).await?
+            };
             complete!(self.bindings.bind_to_keeper(&volume, &claim));
         }
         Ok(StageProgress::Done)

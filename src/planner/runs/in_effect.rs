@@ -8,7 +8,7 @@ use super::undo::{WayBack, promoting_pod, way_back};
 use super::waits::{Awaited, failed_node_of};
 use crate::model::{Claim, NodeName, Pod, PodName, Resource, RunState, Snapshot, Volume, WayOut};
 use crate::plan::{
-    AdoptionStage, Effect, JournalEvent, ObjectRef, Paused, Plan, Progress, Rebinding, Run, Stage,
+    AdoptionStage, Effect, JournalEvent, ObjectRef, Paused, Progress, Rebinding, Run, Stage,
 };
 use crate::planner::migration_state;
 
@@ -17,7 +17,7 @@ use crate::planner::migration_state;
 pub struct InEffect<'a> {
     pub run: &'a Run,
     /// `None` if the cluster cannot be read. The members need not have been queried.
-    snapshot: Option<&'a Snapshot>,
+    pub(super) snapshot: Option<&'a Snapshot>,
 }
 
 impl<'a> InEffect<'a> {
@@ -218,52 +218,6 @@ impl<'a> InEffect<'a> {
         })
     }
 
-    /// Removes the commands from the undo of a promotion that would revert settings on a volume
-    /// which somebody has deleted since. They could only fail, and keep the run open.
-    pub fn omit_deleted_settings(&self, undo: &mut Plan) {
-        for phase in &mut undo.phases {
-            phase.steps.retain(|step| {
-                let changed = step.effect.members().pop();
-                !only_asks_members(&step.effect)
-                    || !changed.is_some_and(|member| self.is_replica_without_its_claims(member))
-            });
-        }
-        undo.phases.retain(|phase| !phase.steps.is_empty());
-    }
-
-    /// Whether all PVCs that a replica had for the plan of a promotion are deleted. The run itself
-    /// replaces none before its point of no return.
-    fn is_replica_without_its_claims(&self, member: &str) -> bool {
-        let (run, plan) = (self.run, &self.run.plan);
-        let (Some(snapshot), Some(primary)) = (self.snapshot, run.former_primary()) else {
-            return false;
-        };
-        if member == primary.as_str()
-            || plan.new_primary().is_none()
-            || run.irreversible_reason().is_some()
-            || !snapshot.has_read(Resource::Claims)
-        {
-            return false;
-        }
-        let Some(set) = snapshot
-            .workloads
-            .iter()
-            .find(|set| set.meta.namespace == plan.workload.namespace && set.has_member(member))
-        else {
-            return false;
-        };
-        let names = set.claims_of(&member.into());
-        let is_deleted = |name: &str| {
-            let planned = plan.claims.iter().find(|planned| planned.name == name);
-            planned.is_some_and(|planned| {
-                self.claim(name).is_none_or(|claim| {
-                    claim.meta.uid != planned.uid || claim.meta.deleting.is_some()
-                })
-            })
-        };
-        !names.is_empty() && names.iter().all(|(_, name)| is_deleted(name))
-    }
-
     /// Whether a failover may start, and abandons the run. `is_running` says that a process has its
     /// lock.
     pub fn yields_to_failover(&self, is_running: bool) -> bool {
@@ -427,7 +381,7 @@ impl<'a> InEffect<'a> {
 
     /// The PVCs of the replacements that have begun and not ended. The volume of one member's PVC
     /// goes to the other in an exchange, so that counts as one replacement.
-    fn claims_in_replacement(&self) -> Vec<&'a str> {
+    pub(super) fn claims_in_replacement(&self) -> Vec<&'a str> {
         let run = self.run;
         let mut names = Vec::new();
         let has_begun = |(step, _): (usize, _)| run.progress(step) != Progress::Waiting;
@@ -578,7 +532,7 @@ impl<'a> InEffect<'a> {
         pods.find(|pod| pod.meta.namespace == *namespace && pod.meta.name == member.0)
     }
 
-    fn claim(&self, name: &str) -> Option<&'a Claim> {
+    pub(super) fn claim(&self, name: &str) -> Option<&'a Claim> {
         let namespace = &self.run.plan.workload.namespace;
         let mut claims = self.snapshot?.claims.iter();
         claims.find(|claim| claim.meta.namespace == *namespace && claim.meta.name == name)
@@ -586,7 +540,7 @@ impl<'a> InEffect<'a> {
 }
 
 /// Whether an effect changes no Kubernetes object.
-fn only_asks_members(effect: &Effect) -> bool {
+pub(super) fn only_asks_members(effect: &Effect) -> bool {
     matches!(
         effect,
         Effect::Command { .. }

@@ -15,6 +15,8 @@ use super::{
 };
 use crate::failover::{freeze, thaw};
 
+const PLUGIN: &str = "kubectl-stateful";
+
 /// The differences between engines. Commands run in a shell.
 #[derive(Clone, Copy)]
 pub(crate) struct Engine {
@@ -299,10 +301,20 @@ impl Database {
         &self,
         line: &str,
         signal: &str,
+        is_due: impl FnMut(&str) -> bool,
+    ) -> String {
+        self.interrupt_program(PLUGIN, line, signal, is_due)
+    }
+
+    fn interrupt_program(
+        &self,
+        program: &str,
+        line: &str,
+        signal: &str,
         mut is_due: impl FnMut(&str) -> bool,
     ) -> String {
         eventually("a run that starts", || {
-            let mut plugin = self.namespace.program("kubectl-stateful");
+            let mut plugin = self.namespace.program(program);
             plugin
                 .args(self.expand(line).split(' '))
                 .args(["--yes", "-n", &self.namespace.name]);
@@ -336,8 +348,14 @@ impl Database {
     /// Kills a command when it starts the step with this text.
     #[track_caller]
     pub(crate) fn kill_at(&self, line: &str, step: &str) {
+        self.kill_program_at(PLUGIN, line, step);
+    }
+
+    /// The same with another build.
+    #[track_caller]
+    pub(crate) fn kill_program_at(&self, program: &str, line: &str, step: &str) {
         let mut was_reached = false;
-        self.interrupt(line, "-KILL", |progress| {
+        self.interrupt_program(program, line, "-KILL", |progress| {
             was_reached = progress.contains(step);
             was_reached
         });

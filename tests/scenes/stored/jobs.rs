@@ -11,6 +11,8 @@ use crate::scene::Scene;
 
 const MIGRATE: &str = "migrate db-0 --to node-4 --allow unknown-role";
 
+const FAILOVER: &str = "promote db --to db-1 --failover --accept-loss any --allow node-off";
+
 const SCALE_DOWN: &str = "scale-down db --by 1";
 
 pub(super) struct Job {
@@ -47,7 +49,7 @@ pub(super) const JOBS: [Job; 18] = [
     job("scale-up", generic, "q", &["scale-up q --by 2"], 2),
     job("switchover", redis, "redis", &["promote redis --to 1"], 3),
     job("exchange", one_local_volume, "db", &["promote db --to db-1"], 5),
-    job("failover", dead_node, "db", &["promote db --to db-1 --failover --accept-loss any --allow node-off"], 3),
+    job("failover", dead_node, "db", &[FAILOVER], 3),
     job("migrate", movable, "db", &[MIGRATE], 4),
     job("undo", one_local_volume, "db", &[SCALE_DOWN, "undo db"], 2),
     job("cleanup", movable, "db", &[MIGRATE, "cleanup db-0"], 2),

@@ -1,4 +1,4 @@
-//! What users have stored and typed keeps working. `tests/stored/README.md` describes the recordings.
+//! What users have stored and typed keeps working. See `tests/stored/README.md`.
 
 mod interface;
 mod jobs;

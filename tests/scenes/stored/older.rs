@@ -199,7 +199,10 @@ fn the_last_promotion_still_counts() {
 #[test]
 fn a_fenced_member_does_not_resync_from_a_primary_with_newer_pvcs_than_its_fence() {
     for name in ["3/fence.ended.jsonl", "5/fence.ended.jsonl"] {
-        let scene = Sample::read(name).scene();
+        let scene = Scene::in_namespace("shop");
+        // The fenced redis-0 has no pod.
+        scene.cluster(|cluster| cluster.max_pods = 2);
+        Recording::read(name).restore(&scene);
         scene.exec(|_, call| prints(redis_state(call, &[1])));
         let refused = scene.run(&["promote", "redis", "--to", "1", "--dry-run"]);
         assert!(

@@ -115,11 +115,24 @@ fn a_report_of_a_killed_run_says_what_the_live_status_says() {
             let saved = status_from(&scene, &report(&scene, job.set), &args);
             assert_eq!(about_runs(&saved), about_runs(&live), "{name}");
             assert_eq!(advice(&saved), advice(&live), "{name}");
-            if name.contains("exchange.killed-3") {
-                assert!(saved.contains("writes-down") && !saved.contains("--failover"));
-            }
         },
     );
+}
+
+#[test]
+fn a_report_of_an_exchange_in_its_pause_has_the_outage_and_advises_no_failover() {
+    let scene = crate::pause::killed_in_pause();
+    let live = scene.run(&["status", "db"]);
+    let saved = status_from(&scene, &report(&scene, "db"), &["db"]);
+    let command = live
+        .stdout
+        .lines()
+        .find(|line| line.contains("--take-over"));
+    assert!(
+        saved.contains("WRITES ARE DOWN") && saved.contains(command.unwrap().trim()),
+        "{saved:?}"
+    );
+    assert!(!saved.contains("--failover"), "{saved:?}");
 }
 
 #[test]

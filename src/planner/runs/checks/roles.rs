@@ -1,10 +1,8 @@
 //! Checks of who accepts writes.
 
 use super::situation_of;
-use crate::model::{
-    Code, Finding, Objection, ObjectionKind, PodName, Resource, Rule, Snapshot, Verdict,
-};
-use crate::plan::{Plan, RequiredReads, RolesHave, VolumeChoice};
+use crate::model::{Code, Objection, ObjectionKind, PodName, Resource, Rule, Snapshot, Verdict};
+use crate::plan::{Effect, Plan, RequiredReads, RolesHave, VolumeChoice, WritableReplica};
 use crate::planner::Situation;
 
 pub(super) fn describe(have: &RolesHave) -> String {
@@ -38,7 +36,7 @@ pub(super) fn judge(situation: &Situation<'_>, plan: &Plan, have: &RolesHave) ->
         RolesHave::NoPrimaryExcept { pods, .. } => has_no_primary_except(situation, pods),
         RolesHave::NoSuccessorOf(pod) => is_not_replaced(situation, plan, pod),
         RolesHave::NoUnknownExcept(_) if plan.accepts(Rule::NotPromoted) => Verdict::Passes,
-        RolesHave::NoUnknownExcept(pods) => are_other_roles_known(situation, pods),
+        RolesHave::NoUnknownExcept(pods) => are_other_roles_known(situation, plan, pods),
     }
 }
 
@@ -118,9 +116,9 @@ pub(in crate::planner) fn is_not_replaced(
     Verdict::broken(format!("{why}: {pod} would start as a second primary"))
 }
 
-fn are_other_roles_known(situation: &Situation<'_>, pods: &[PodName]) -> Verdict {
+fn are_other_roles_known(situation: &Situation<'_>, plan: &Plan, pods: &[PodName]) -> Verdict {
     let hint = "if nobody has promoted that member, override with `resume --allow unknown-role`";
-    match possible_primary_except(situation, pods) {
+    match possible_primary_except(situation, plan, pods) {
         Some(why) => Verdict::unknown(format!("{why}; {hint}")),
         None => Verdict::Passes,
     }
@@ -130,6 +128,7 @@ fn are_other_roles_known(situation: &Situation<'_>, pods: &[PodName]) -> Verdict
 pub fn writable_replica(plan: &Plan, snapshot: &Snapshot, primary: &PodName) -> Option<String> {
     writable_replica_except(
         &situation_of(plan, snapshot)?,
+        plan,
         std::slice::from_ref(primary),
     )
 }
@@ -142,15 +141,20 @@ pub fn possible_other_primary(
 ) -> Option<String> {
     possible_primary_except(
         &situation_of(plan, snapshot)?,
+        plan,
         std::slice::from_ref(primary),
     )
 }
 
-fn possible_primary_except(situation: &Situation<'_>, pods: &[PodName]) -> Option<String> {
+fn possible_primary_except(
+    situation: &Situation<'_>,
+    plan: &Plan,
+    pods: &[PodName],
+) -> Option<String> {
     if !may_be_replaced(situation, pods) {
         return None;
     }
-    if let Some(writable) = writable_replica_except(situation, pods) {
+    if let Some(writable) = writable_replica_except(situation, plan, pods) {
         return Some(writable);
     }
 
@@ -163,17 +167,44 @@ fn possible_primary_except(situation: &Situation<'_>, pods: &[PodName]) -> Optio
     Some(format!("the role of {} is unknown", unknown.pod))
 }
 
-fn writable_replica_except(situation: &Situation<'_>, pods: &[PodName]) -> Option<String> {
+fn writable_replica_except(
+    situation: &Situation<'_>,
+    plan: &Plan,
+    pods: &[PodName],
+) -> Option<String> {
     if !may_be_replaced(situation, pods) {
         return None;
     }
-    let is_other = |finding: &Finding| pods.iter().all(|pod| !finding.subject.is_pod(pod));
-    let found = situation
-        .database
-        .findings
+    let promoted = situation.writable_replicas().into_iter().find(|replica| {
+        !pods.contains(&replica.pod) && !is_used_as_before(situation, plan, replica)
+    })?;
+    let topology = &situation.topology;
+    let finding = topology.finding_about(&promoted.pod, Code::ReplicaWritable)?;
+    Some(finding.message())
+}
+
+/// A replica that was writable before the run shows a promotion only by its use: writes of its own,
+/// or a Service that somebody else has pointed to it.
+fn is_used_as_before(situation: &Situation<'_>, plan: &Plan, now: &WritableReplica) -> bool {
+    let Some(before) = plan.writable_replicas.iter().find(|one| one.pod == now.pod) else {
+        return false;
+    };
+    let is_moved_by_run = |name: &String| {
+        plan.steps().any(|step| {
+            matches!(&step.effect, Effect::SetServiceSelector { service, from, to, .. }
+                if service.name == *name && [from, to].contains(&&now.pod.0))
+        })
+    };
+    let mut new_services = now
+        .services
         .iter()
-        .find(|finding| finding.code == Code::ReplicaWritable && is_other(finding));
-    found.map(Finding::message)
+        .filter(|one| !before.services.contains(one));
+    let own_writes = situation
+        .topology
+        .finding_about(&now.pod, Code::ErrantTransactions);
+    situation.snapshot.has_read(Resource::Services)
+        && new_services.all(is_moved_by_run)
+        && own_writes.is_none()
 }
 
 fn may_be_replaced(situation: &Situation<'_>, pods: &[PodName]) -> bool {
