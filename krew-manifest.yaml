@@ -7,25 +7,29 @@ metadata:
 spec:
   version: "v{{version}}"
   homepage: https://github.com/kubectl-stateful/kubectl-stateful
-  shortDescription: Operate databases on plain StatefulSets
+  shortDescription: Operate stateful workloads on plain StatefulSets
   description: |
-    Shows each pod of a StatefulSet with its PVC, node, database role, replication
-    lag and sessions, and whether it is safe to stop now. Findings name the problem
+    Shows each pod of a StatefulSet with its PVC, node, role, replication lag
+    and sessions, and whether it is safe to stop now. Findings name the problem
     and the command to run next.
 
     Also scales down (draining each member first), switches over or fails over to
     another primary, restarts, resizes and rebuilds members, and migrates them with
     their volumes. Every change is a plan that you confirm, and can be resumed.
 
-    Supports PostgreSQL, Patroni, MySQL, MariaDB, Redis, Cassandra, Elasticsearch,
-    Kafka, MongoDB and others. Needs no operator: a change runs helper pods for its
-    duration, and keeps its journal in a ConfigMap.
+    Works with the pods and volumes of any StatefulSet, and knows the roles of
+    PostgreSQL, MySQL, MariaDB, Redis, MongoDB, Kafka, etcd and others. Needs no
+    operator: a change runs helper pods for its duration, and keeps its journal in
+    a ConfigMap.
   caveats: |
     On Linux and macOS, shell completion requires kubectl_complete-stateful on your
     PATH. krew does not install it there:
 
       kubectl stateful completion kubectl > "${KREW_ROOT:-$HOME/.krew}/bin/kubectl_complete-stateful"
       chmod +x "${KREW_ROOT:-$HOME/.krew}/bin/kubectl_complete-stateful"
+
+    Delete that file when you uninstall the plugin: a krew without other plugins
+    refuses to work while it exists.
   platforms:
     # linux_amd64
     - selector:

@@ -25,7 +25,7 @@ use crate::ui::{ColourChoice, Settings, Ui, Verbosity, start_debug_log};
 /// The program that kubectl runs to complete the words of this plugin.
 const COMPLETER: &str = "kubectl_complete-stateful";
 
-/// Switch over, restart, move and resize databases on plain StatefulSets
+/// Inspect, scale, move and switch over stateful workloads on plain StatefulSets
 #[derive(Debug, Parser)]
 #[command(name = PROGRAM, bin_name = "kubectl stateful", version, max_term_width = 100,
           propagate_version = false, disable_help_subcommand = true, after_help = "Examples:
