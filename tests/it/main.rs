@@ -21,6 +21,7 @@ mod krew;
 mod lists;
 mod offline;
 mod owners;
+mod pages;
 mod peers;
 mod quotations;
 mod recovery;
