@@ -336,7 +336,10 @@ fn an_undo_reverts_nothing_on_a_volume_that_somebody_has_deleted() {
     act(&scene, Act::DeleteClaimsOfCandidate);
 
     let undone = type_command(&scene, "undo db").expect_exit(0);
-    assert!(!undone.contains("on db-1"), "{undone:?}");
+    let mut lines = undone.stderr.lines().filter(|line| line.contains("on db-1"));
+    let left_out = |line: &str| line.contains("left out, because the PVCs of db-1 were deleted");
+    assert!(lines.next().is_some_and(left_out), "{undone:?}");
+    assert_eq!(lines.next(), None);
     assert_eq!(state_of(&scene).primary().unwrap().origin, "db-0");
 }
 
