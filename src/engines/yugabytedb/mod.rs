@@ -156,11 +156,14 @@ fn tablets_of(pod: &Pod, universe: &Universe<'_>) -> Option<Part> {
 /// Objections against stopping a tablet server: every tablet needs a majority of its replicas, so
 /// all others must be available.
 fn server_objections(own: &ListedServer<'_>, universe: &Universe<'_>) -> Vec<Objection> {
-    let mut found = Vec::from_iter(
-        universe
-            .is_needed
-            .then(|| Rule::Quorum.transient("tablets would lose their quorum")),
-    );
+    let mut found = Vec::new();
+    match &universe.is_needed {
+        Ok(false) => {}
+        Ok(true) => found.push(Rule::Quorum.transient("tablets would lose their quorum")),
+        Err(why) => found.push(Rule::Quorum.unknown(format!(
+            "it is unknown whether the tablets keep their quorum ({why})"
+        ))),
+    }
     if let Err(why) = &universe.replication_factor {
         found.push(Rule::Quorum.unknown(format!("the replication factor is unknown ({why})")));
     }

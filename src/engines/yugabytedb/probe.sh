@@ -32,7 +32,7 @@ server=$(printf '%s\n' "$output" | while read -r uuid address _; do
   case "$own." in "$host".*) echo "$uuid" ;; *) if [ "$host" = "${ip:--}" ]; then echo "$uuid"; fi ;; esac
 done | head -n 1)
 # It fails if the answer is no, and in versions that lack it.
-is_safe_to_stop() { admin are_nodes_safe_to_take_down "$server" 2>&1 || true; }
+is_safe_to_stop() { if admin are_nodes_safe_to_take_down "$server" 2>&1; then printf '\nsafe\n'; fi; }
 if [ -n "$server" ]; then
   print_section tablets admin list_tablets_for_tablet_server "$server"
   print_section takedown is_safe_to_stop

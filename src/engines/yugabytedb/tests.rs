@@ -27,7 +27,7 @@ fn answers(pods: &[Pod], sections: &[(&str, &str)]) -> Vec<ProbeOutput> {
         format!("# tablets\nTable name\tTablet ID\tIs Leader\tState\n{tablet}\n{tablet}\n");
     let build = "# build\n{\"version_number\":\"2.20.1.0\",\"build_number\":\"97\"}\n";
     let text = format!(
-        "{tablets}{build}{}",
+        "{tablets}# takedown\n\nsafe\n{build}{}",
         scene("yugabytedb/documented", sections)
     );
     pods.iter()
@@ -278,13 +278,23 @@ fn the_masters_are_found_in_the_arguments_or_in_the_flag_file() {
 fn a_server_that_the_masters_still_need_is_not_safe_to_stop() {
     let pods = servers(3);
     let outputs = answers(&pods, HEALTHY);
-    let needed = "# takedown\nError running are_nodes_safe_to_take_down: 4 tablet(s) would be \
-                  under-replicated\n# build";
     let blockers =
         |outputs: &[ProbeOutput]| blockers_of(&read(&ENGINE, &pods, outputs), "yb-tserver-0");
     assert_eq!(blockers(&outputs), [] as [&str; 0]);
+    let with_answer = |answer: &str| replace_in_outputs(&outputs, "\nsafe\n", answer);
+    let error = "Error running are_nodes_safe_to_take_down:";
     assert_eq!(
-        blockers(&replace_in_outputs(&outputs, "# build", needed)),
+        blockers(&with_answer(&format!(
+            "{error} 4 tablet(s) would be under-replicated\n"
+        ))),
         ["quorum: tablets would lose their quorum"]
     );
+    let timed_out = with_answer(&format!("{error} Timed out waiting for responses\n"));
+    let found = format!("{:?}", blockers(&timed_out));
+    assert!(
+        found.contains("unknown whether the tablets keep"),
+        "{found}"
+    );
+    let old = with_answer("Invalid operation: are_nodes_safe_to_take_down\n");
+    assert_eq!(blockers(&old), [] as [&str; 0]);
 }

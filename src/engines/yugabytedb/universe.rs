@@ -22,7 +22,7 @@ pub(super) struct Universe<'a> {
     pub(super) under_replicated: Result<usize, String>,
     /// Whether the masters say that tablets would lose their quorum without this server. Unlike the
     /// health check, they count replicas that lag. Versions before 2024.2.8 cannot be asked.
-    pub(super) is_needed: bool,
+    pub(super) is_needed: Result<bool, String>,
     pub(super) version: Known<String>,
 }
 
@@ -188,9 +188,7 @@ impl<'a> Universe<'a> {
                 .text("servers")
                 .and_then(|text| rows(text, ListedServer::server)),
             tablets: sections.text("tablets").and_then(tablets),
-            is_needed: sections
-                .text("takedown")
-                .is_ok_and(|text| text.contains("would be under-replicated")),
+            is_needed: sections.text("takedown").and_then(is_needed),
             under_replicated: sections
                 .json::<Health>("health")
                 .map(|health| health.under_replicated_tablets.len()),
@@ -206,6 +204,19 @@ impl<'a> Universe<'a> {
             .flatten()
             .any(|address| address == row.address)
     }
+}
+
+/// Only the success of the command means that a server may stop. It fails with a timeout while
+/// another server hangs.
+fn is_needed(text: &str) -> Result<bool, String> {
+    if text.contains("would be under-replicated") {
+        return Ok(true);
+    }
+    let is_unsupported = text.contains("Invalid operation: are_nodes_safe_to_take_down");
+    if is_unsupported || text.lines().last() == Some("safe") {
+        return Ok(false);
+    }
+    Err(answer::quoted(text))
 }
 
 /// Counts the lines with a tablet ID; table names can contain spaces. A tablet that has moved away

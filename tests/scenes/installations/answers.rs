@@ -300,6 +300,7 @@ fn peer(kind: &str, all: &[Member], own: usize, args: &[&str]) -> Option<String>
             let text = sections([
                 ("masters", &*documented("list_all_masters")),
                 ("servers", &documented("list_all_tablet_servers")),
+                ("takedown", "safe"),
                 ("universe", &documented("get_universe_config")),
                 ("health", &documented("api-v1-health-check")),
             ]);
