@@ -817,3 +817,43 @@ fn a_broken_sibling_blocks_no_failover_and_a_stopped_one_has_a_fix() {
     set.run_failover(0, &failover);
     assert_eq!(sql(&set, 1, "SELECT @@read_only"), "0");
 }
+
+#[test]
+fn the_fix_for_a_stopped_replica_of_mariadb_keeps_its_relay_log() {
+    let mut set = start_with_data(&MARIADB);
+    set.delete_last_pod();
+    eventually("the table", || {
+        try_sql(&set, 1, "SELECT * FROM shop.written")
+    });
+    sql(&set, 1, "STOP SLAVE SQL_THREAD");
+    sql(&set, 0, "INSERT INTO shop.written VALUES (91), (92), (93)");
+    let last = sql(&set, 0, "SELECT @@gtid_binlog_pos");
+    eventually("the relay log", || {
+        let status = sql(&set, 1, "SHOW SLAVE STATUS");
+        if status.contains(&last) {
+            Ok(())
+        } else {
+            Err(status)
+        }
+    });
+    sql(&set, 1, "STOP SLAVE");
+    let count = "SELECT COUNT(*) FROM shop.written";
+    let committed = sql(&set, 0, count);
+    set.pods[0].stop_server(MARIADB.stop);
+
+    let objections = set.failover(0, 1).objections;
+    let fixes = objections.iter().filter_map(|one| one.fix.as_ref());
+    let fix: String = fixes.map(|fix| fix.without_flags() + " ").collect();
+    sql(&set, 1, fix.split('`').nth(1).expect("a statement"));
+    eventually("the received rows", || match sql(&set, 1, count) {
+        rows if rows == committed => Ok(()),
+        rows => Err(rows),
+    });
+    sql(&set, 1, fix.split('`').nth(3).expect("a second statement"));
+    assert_eq!(sql(&set, 1, "SELECT @@relay_log_purge"), "1");
+
+    let failover = set.plan_failover(0, 1);
+    set.run_failover(0, &failover);
+    assert_eq!(sql(&set, 1, "SELECT @@read_only"), "0");
+    assert_eq!(sql(&set, 1, count), committed);
+}

@@ -31,6 +31,8 @@ pub(super) struct Channel {
     pub(super) applied: Option<(String, u64)>,
     /// Received up to this file and position of the source's binary log.
     pub(super) received_position: Option<(String, u64)>,
+    /// Applied up to this file and position of its own relay log.
+    pub(super) relay_position: Option<(String, u64)>,
     /// Whether the applier has nothing left to apply.
     pub(super) is_idle: bool,
     /// `Seconds_Behind_Source`: lag behind the received transactions, not behind the source.
@@ -99,6 +101,9 @@ impl Channel {
                 received_position: cell(row, &["Source_Log_File", "Master_Log_File"])
                     .map(str::to_owned)
                     .zip(number(&["Read_Source_Log_Pos", "Read_Master_Log_Pos"])),
+                relay_position: cell(row, &["Relay_Log_File"])
+                    .map(str::to_owned)
+                    .zip(number(&["Relay_Log_Pos"])),
                 is_idle: cell(
                     row,
                     &["Replica_SQL_Running_State", "Slave_SQL_Running_State"],

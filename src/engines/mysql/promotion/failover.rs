@@ -207,17 +207,12 @@ impl Failover<'_> {
             // A broken sibling can be rebuilt only once there is a primary.
             let stays_behind = channel.has_failed_applier() && name != self.candidate_name();
             if !channel.is_applying() && !stays_behind {
-                let start = if server.is_mariadb() || server.release() < Some(vec![8, 0, 22]) {
-                    "START SLAVE SQL_THREAD"
-                } else {
-                    "START REPLICA SQL_THREAD"
-                };
                 let reason = format!("{name} does not apply transactions ({})", channel.state());
                 objections.push(
                     Rule::Replicating
                         .permanent(reason)
                         .requirement("received transactions must be applied before the promotion")
-                        .fix(format!("correct any error, and run `{start}` on {name}")),
+                        .fix(super::applier::start_advice(name, server, channel)),
                 );
             }
 

@@ -20,6 +20,7 @@
 //! Group Replication needs one command on the candidate. A primary that does not respond needs a
 //! failover (`failover`).
 
+mod applier;
 mod check;
 mod delayed;
 mod eligibility;
