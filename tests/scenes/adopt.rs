@@ -362,11 +362,14 @@ fn a_volume_in_use_or_of_an_unnamed_namespace_is_not_touched() {
         "pods",
         json!({"metadata": {"name": "legacy"}, "spec": spec}),
     );
-    assert!(
-        adopt(&scene, "pv/old")
-            .expect_exit(4)
-            .contains("is used by legacy")
-    );
+    let refused = adopt(&scene, "pv/old").expect_exit(4);
+    assert!(refused.contains("is used by legacy"), "{refused:?}");
+    // With whenScaled: Delete, that would delete the volume.
+    assert!(!refused.contains("to 0"), "{refused:?}");
+    assert!(refused.contains("kubectl patch pv old"), "{refused:?}");
+    let retain = json!({"spec": {"persistentVolumeReclaimPolicy": "Retain"}});
+    scene.patch(OLD, retain);
+    assert!(adopt(&scene, "pv/old").expect_exit(4).contains("to 0"));
     assert_eq!(scene.changes(), [""; 0]);
 
     let scene = beside_released_volume();

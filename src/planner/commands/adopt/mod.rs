@@ -18,7 +18,7 @@ use crate::model::{
     Authority, Claim, ClaimName, Namespace, Needs, Node, Objection, Overrides, Pod, PodManagement,
     PodName, Role, Rule, Uid, Volume, VolumeSource,
 };
-use crate::phrase::{few, text};
+use crate::phrase::{few, kubectl, text};
 use crate::plan::ObjectRef;
 use crate::planner::parts::access;
 use crate::planner::{Refusal, Situation};
@@ -245,13 +245,36 @@ impl<'a> Planning<'a> {
             }
         }
         if !users.is_empty() {
-            let objection =
-                Rule::InUse.permanent(format!("{} is used by {}", request.source, few(&users)));
-            found.push(objection.fix(
-                "scale its Deployment or StatefulSet to 0, and wait until the pod is deleted",
-            ));
+            found.push(self.in_use(&users));
         }
         found
+    }
+
+    /// A PVC may end with its user: by `whenScaled: Delete`, as an ephemeral volume, or through an
+    /// operator. So nobody is told to stop that user before the PV outlasts its PVC.
+    fn in_use(&self, users: &[String]) -> Objection {
+        let reason = format!("{} is used by {}", self.request.source, few(users));
+        let stop = "scale its Deployment or StatefulSet to 0, and wait until the pod is deleted";
+        let Source::Volume(volume) = self.source else {
+            return Rule::InUse.permanent(reason).fix(stop);
+        };
+        let name = &volume.meta.name;
+        if volume.reclaim_policy == "Retain" {
+            let fix = format!("{stop}; if that deletes the PVC, the source is pv/{name}");
+            return Rule::InUse.permanent(reason).fix(fix);
+        }
+        let retain = kubectl(
+            r#"patch pv {} -p '{"spec":{"persistentVolumeReclaimPolicy":"Retain"}}'"#,
+            &[name],
+        );
+        Rule::InUse
+            .permanent(format!(
+                "{reason}, and its data may be deleted when that stops"
+            ))
+            .fix(text!(
+                "stop nothing yet; run {}, and then this command again",
+                retain
+            ))
     }
 
     fn check_volume(&self, volume: &Volume) -> Vec<Objection> {
