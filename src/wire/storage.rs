@@ -234,10 +234,22 @@ struct Nfs {
     path: String,
 }
 
+/// The part of a CSI handle that locates the files. csi-driver-nfs writes
+/// `server#share#directory#PV#policy`: the name of the PV makes the handle unique, also if the
+/// directory is not.
+/// <https://github.com/kubernetes-csi/csi-driver-nfs/blob/master/docs/driver-parameters.md>
+fn directory_in(csi: &Csi) -> String {
+    if csi.driver != "nfs.csi.k8s.io" {
+        return csi.volume_handle.clone();
+    }
+    let fields: Vec<&str> = csi.volume_handle.split('#').take(3).collect();
+    fields.join("#")
+}
+
 impl Source {
     fn location(&self) -> String {
         if let Some(csi) = &self.csi {
-            csi.volume_handle.clone()
+            directory_in(csi)
         } else if let Some(directory) = self.local.as_ref().or(self.host_path.as_ref()) {
             directory.path.trim_end_matches('/').to_owned()
         } else if let Some(nfs) = &self.nfs

@@ -86,3 +86,19 @@ fn a_second_rebuild_does_not_get_the_directory_of_the_first() {
     let uid = claim["metadata"]["uid"].as_str().unwrap();
     assert_ne!(copy_claim_name(name, &uid.into()), of_first);
 }
+
+#[test]
+fn the_handle_of_a_csi_volume_does_not_hide_the_name_of_its_directory() {
+    for (is_named, code, text) in [(true, 4, "names directories after"), (false, 0, "exchange")] {
+        let scene = in_directories(["a", "b", "c"]);
+        for claim in ["data-db-0", "data-db-1", "data-db-2"] {
+            let found = scene.object(&format!("persistentvolumeclaims/{claim}"));
+            let volume = found["spec"]["volumeName"].as_str().unwrap();
+            let directory = if is_named { claim } else { volume };
+            let handle = format!("nas#export#shop/{directory}#{volume}#");
+            let csi = json!({"driver": "nfs.csi.k8s.io", "volumeHandle": handle});
+            patch_volume(&scene, claim, json!({"spec": {"nfs": null, "csi": csi}}));
+        }
+        dry_run(&scene, "promote db --to 1", code, text);
+    }
+}
