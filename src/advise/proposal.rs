@@ -360,6 +360,7 @@ impl Proposals<'_> {
                 let request = ScaleUp {
                     to: *replicas,
                     delete_pvcs: false,
+                    rejected: Vec::new(),
                     overrides: Overrides::default(),
                     step_timeout: None,
                     launch_settings: Vec::new(),

@@ -15,7 +15,8 @@ use super::{Collected, Probing, ReadRequest, read_recipients, shared_passwords};
 use crate::analyze::{Criteria, group_by_links, possible_followers};
 use crate::cluster::{Cluster, ClusterError};
 use crate::engine::{
-    FirstLogin, accounts_differ, inner_mounts, remove_changing_accounts, separate_configurations,
+    FirstLogin, inner_mounts, remove_changing_entries, replicated_entries_differ,
+    separate_configurations,
 };
 use crate::engines;
 use crate::model::{
@@ -253,7 +254,7 @@ pub(super) async fn probe_databases(
 }
 
 /// Sends the queries. The members are not read at the same instant, so a database whose members
-/// differ in their accounts is read again.
+/// differ in their accounts or tables is read again.
 async fn run_probes(
     cluster: &Cluster,
     request: &ReadRequest,
@@ -274,9 +275,9 @@ async fn run_probes(
         let pods: BTreeSet<&Uid> = members.iter().map(|query| &query.pod.meta.uid).collect();
         let outputs = snapshot.probes.iter();
         let own = outputs.filter(|output| pods.contains(&output.pod_uid));
-        if accounts_differ(&own.collect_vec()) {
+        if replicated_entries_differ(&own.collect_vec()) {
             let later = Box::pin(send_with_logins(cluster, request, sets, members)).await;
-            remove_changing_accounts(&mut snapshot.probes, &later.probes);
+            remove_changing_entries(&mut snapshot.probes, &later.probes);
         }
     }
     snapshot

@@ -1,5 +1,6 @@
 //! `scale-up`: adds members one at a time, each in sync before the next.
 
+use std::cell::RefCell;
 use std::time::Duration;
 
 use super::Context;
@@ -9,12 +10,14 @@ use super::plan_input::{PlanArgs, find_scaled, to_timeout};
 use super::status::Size;
 use crate::analyze::DEFAULT_MAX_LAG_BYTES;
 use crate::cluster::{Cluster, parse_duration};
+use crate::collect::review_volume_access;
 use crate::engines;
 use crate::execute::effects::pod_template;
 use crate::failure::{Failure, FailureKind};
-use crate::model::{Overrides, Pod};
-use crate::plan::WorkloadRef;
-use crate::planner::{ScaleUp, scale_up, unverified_objection};
+use crate::journal::Journals;
+use crate::model::{Overrides, Pod, PodName};
+use crate::plan::{RunId, WorkloadRef};
+use crate::planner::{ScaleUp, rejected_member, scale_up, unverified_objection};
 
 /// Arguments of `scale-up`.
 #[derive(Clone, Debug, clap::Args)]
@@ -113,8 +116,13 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     };
     let server = engines::container(engine, &workload, &template, input.container.as_deref());
 
+    let rejected = RefCell::new(Vec::new());
+    let planned = RefCell::new(Vec::new());
     let plan_with = async |overrides: Overrides| {
-        let snapshot = input.read(context, &cluster, &criteria).await?;
+        let mut snapshot = input.read(context, &cluster, &criteria).await?;
+        if !rejected.borrow().is_empty() {
+            review_volume_access(&cluster, &mut snapshot).await;
+        }
         let replicas = input.situation(&snapshot, &criteria)?.replicas();
         if replicas >= to {
             let message = format!("another user or controller set replicas to {replicas}");
@@ -133,11 +141,13 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         let request = ScaleUp {
             to,
             delete_pvcs: args.delete_pvcs,
+            rejected: rejected.borrow().clone(),
             overrides,
             step_timeout,
             launch_settings,
         };
         let now = (context.now)();
+        planned.borrow_mut().push(run_id(now));
         scale_up(
             &input.situation(&snapshot, &criteria)?,
             &request,
@@ -157,7 +167,36 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     };
     let given = args.allow.overrides();
     let build_plan = async || change.plan_or_all_obstacles(&given, &plan_with).await;
-    change
-        .plan_and_run(workload_ref.clone(), &given, build_plan)
-        .await
+    let journal_args = &change.args.journal_args;
+    let journals = context
+        .journals(&cluster, workload_ref.clone(), journal_args)
+        .await;
+    // Each further plan has one volume less to read.
+    loop {
+        let outcome = change
+            .plan_and_run_in(journals.clone(), &given, &build_plan)
+            .await;
+        let Err(failure) = outcome else {
+            return Ok(());
+        };
+        if failure.kind != FailureKind::Stopped {
+            return Err(failure);
+        }
+        let Some(member) = find_rejected(&journals, &planned.take()).await else {
+            return Err(failure);
+        };
+        context
+            .ui
+            .status(&format!("{member} needs new volumes; planning again"));
+        rejected.borrow_mut().push(member);
+    }
+}
+
+/// The member whose old data one of these runs has rejected.
+async fn find_rejected(journals: &Journals<'_>, ids: &[RunId]) -> Option<PodName> {
+    let stored = journals.runs().await.ok()?;
+    let runs = stored.runs.iter().filter_map(|one| one.run.as_ref().ok());
+    runs.filter(|run| ids.contains(&run.plan.id))
+        .find_map(rejected_member)
+        .cloned()
 }

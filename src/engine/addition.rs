@@ -9,7 +9,7 @@ use crate::model::{
     Severity, Uid, Variant, Workload,
 };
 use crate::phrase::{kubectl, text};
-use crate::plan::{Check, ObjectRef, RolesHave, SetHas, Step};
+use crate::plan::{Check, ObjectRef, Operation, Process, RolesHave, SetHas, Step};
 
 /// The addition of a member.
 pub struct AdditionRequest<'a> {
@@ -64,7 +64,8 @@ impl AdditionRequest<'_> {
 /// Whether a member can start on its orphaned PVCs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum OldVolume {
-    /// It catches up with the other members, or the steps of the addition find out that it cannot.
+    /// It catches up with the other members, unless [`Addition::inspection`] rejects it, or its
+    /// server finds that it belongs to another cluster.
     CatchesUp,
     /// It must start empty, for this reason.
     Stale(String),
@@ -88,7 +89,8 @@ pub struct Addition {
     pub note: Option<&'static str>,
     /// Steps before its pod is created.
     pub before: Vec<Step>,
-    /// The helper pod that then reads the old data, and fails unless that can catch up.
+    /// The helper pod that first reads the old data. It fails unless that is the data of a replica
+    /// of this database, and can catch up.
     pub inspection: Option<HelperTask>,
     /// Steps after its pod is created.
     pub after: Vec<Step>,
@@ -127,6 +129,22 @@ impl Addition {
         Self {
             is_known_to_join: joined.count() > 1,
             ..Self::new(old_volume)
+        }
+    }
+
+    /// An addition on old data, which a helper pod reads with `operation`. It gets the output of
+    /// `input`, a command on the primary.
+    pub(crate) fn inspecting(input: Process, operation: Operation) -> Self {
+        let description = format!(
+            "check in a helper pod that the old data can catch up with {}",
+            input.pod.name
+        );
+        Self {
+            inspection: Some(HelperTask {
+                input: Some(input),
+                ..HelperTask::alone(description, operation)
+            }),
+            ..Self::new(OldVolume::CatchesUp)
         }
     }
 

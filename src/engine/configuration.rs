@@ -53,6 +53,9 @@ pub(crate) struct Configurator {
     /// Reads those, and sets the given entries, and no others. It resets the ones that the primary
     /// has not set, and keeps the earlier values unless they are kept already.
     pub(crate) import: Definition,
+    /// Like `import`, on a new replica: it keeps no earlier values, and only warns of an entry that
+    /// the server rejects. `None` if a copy of the data has the entries.
+    pub(crate) adopt: Option<Definition>,
     /// Sets the earlier values again, if there are any, and discards them. Without arguments.
     pub(crate) revert: Definition,
     /// Only discards them. Without arguments.
@@ -162,21 +165,24 @@ pub fn separate_configurations(outputs: &mut Vec<ProbeOutput>, key: &impl BuildH
     outputs.extend(separated);
 }
 
-/// Whether the members of one database, whose `outputs` these are, differ in accounts that no plan
-/// can carry. Such accounts replicate, so a client may only have changed one between two queries.
-pub fn accounts_differ(outputs: &[&ProbeOutput]) -> bool {
+/// Whether the members of one database, whose `outputs` these are, differ in tables, or in
+/// accounts that no plan can carry. Those replicate, so a client may only have changed one between
+/// two queries.
+pub fn replicated_entries_differ(outputs: &[&ProbeOutput]) -> bool {
     let texts = outputs.iter().filter_map(|output| text_of(output));
     let configurations: Vec<Configuration> = texts.filter_map(parse).collect();
     let Some((first, others)) = configurations.split_first() else {
         return false;
     };
+    let lacks_data = |one: &Configuration, other| !one.data_missing_on(other).is_empty();
     let mut differences = others.iter().flat_map(|other| first.differences(other));
-    differences.any(|one| one.applies == Applies::Never && is_account(one.key.kind))
+    differences.any(|one| one.applies == Applies::Never && is_replicated(one.key.kind))
+        || (others.iter()).any(|other| lacks_data(first, other) || lacks_data(other, first))
 }
 
-/// Removes the accounts that clients are changing from the configurations in `outputs`. `later` has
-/// a second answer of the members of one database.
-pub fn remove_changing_accounts(outputs: &mut [ProbeOutput], later: &[ProbeOutput]) {
+/// Removes the tables and accounts that clients are changing from the configurations in `outputs`.
+/// `later` has a second answer of the members of one database.
+pub fn remove_changing_entries(outputs: &mut [ProbeOutput], later: &[ProbeOutput]) {
     let mut members = Vec::new();
     let mut changing = BTreeSet::new();
     for output in outputs.iter_mut().filter(|output| output.id == ID) {
@@ -187,30 +193,32 @@ pub fn remove_changing_accounts(outputs: &mut [ProbeOutput], later: &[ProbeOutpu
         if let Some((before, after)) = text_of(output).zip(text_of(second)) {
             let [before, after] = [before, after].map(|text| text.lines().collect::<BTreeSet<_>>());
             let changed = before.symmetric_difference(&after);
-            changing.extend(changed.filter_map(|line| replicated_account(line)));
+            changing.extend(changed.filter_map(|line| replicated_name(line)));
         }
         members.push(output);
     }
 
     for output in members {
         if let Answer::Ended { stdout, .. } = &mut output.answer {
-            let is_changing =
-                |line| replicated_account(line).is_some_and(|n| changing.contains(&n));
+            let is_changing = |line| replicated_name(line).is_some_and(|n| changing.contains(&n));
             let lines = stdout.split_inclusive('\n');
             *stdout = lines.filter(|line| !is_changing(line)).collect();
         }
     }
 }
 
-fn is_account(kind: EntryKind) -> bool {
-    matches!(kind, EntryKind::User | EntryKind::Password)
+fn is_replicated(kind: EntryKind) -> bool {
+    matches!(
+        kind,
+        EntryKind::User | EntryKind::Password | EntryKind::Data
+    )
 }
 
-/// The user name in a line, if that is about an account that no plan can carry.
-fn replicated_account(line: &str) -> Option<String> {
+/// The name in a line, if that is about a table, or an account that no plan can carry.
+fn replicated_name(line: &str) -> Option<String> {
     let [kind, name, _, applies, ..] = columns(line)?;
     let is_named_only = applies.parse() == Ok(Applies::Never);
-    (is_named_only && is_account(kind.parse().ok()?)).then(|| name.to_owned())
+    (is_named_only && is_replicated(kind.parse().ok()?)).then(|| name.to_owned())
 }
 
 fn text_of(output: &ProbeOutput) -> Option<&str> {

@@ -49,7 +49,7 @@ pub(crate) use addition::Joining;
 pub use addition::{Addition, AdditionMethod, AdditionRequest, OldVolume};
 pub use clients::Trouble;
 pub use configuration::{
-    Places, accounts_differ, remove_changing_accounts, separate_configurations,
+    Places, remove_changing_entries, replicated_entries_differ, separate_configurations,
 };
 pub use fingerprint::Evidence;
 use fingerprint::Recognition;

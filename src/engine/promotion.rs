@@ -35,6 +35,8 @@ pub struct Promoter {
     /// Returns why the servers of an installation cannot take other roles, so that a promotion must
     /// exchange volumes.
     pub why_primary_stays: fn(&ProbeAnswers<'_>, &Workload, &PodName) -> Option<Objection>,
+    /// Returns the evidence that clients of a primary could write to a read-only replica too.
+    pub privileged_clients: fn(&ProbeAnswers<'_>, &PodName) -> Option<String>,
     /// Whether volumes that an exchange has left fenced can rejoin. Otherwise their member is
     /// rebuilt.
     pub rejoins_after_exchange: bool,
@@ -90,6 +92,7 @@ impl Promoter {
             manager: FailoverManager::NONE,
             unsaved_role: |_, _, _, _| None,
             why_primary_stays: |_, _, _| None,
+            privileged_clients: |_, _| None,
             rejoins_after_exchange: true,
             saved_as_primary: |_, _, _, _| None,
         }

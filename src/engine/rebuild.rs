@@ -45,8 +45,6 @@ pub struct Rebuild {
     pub admission: Option<Step>,
     /// Steps once the member is ready on its new volumes.
     pub after: Vec<Step>,
-    /// Whether these give it the settings that the primary has in memory.
-    pub copies_settings: bool,
     /// The engine's own check that the member has resynced, instead of the general one.
     pub resynced_when: Option<Check>,
 }

@@ -257,6 +257,14 @@ impl<'a> LiveCluster<'a> {
                 volumes,
                 fenced,
             } => Box::pin(self.set_fence(member, volumes, *fenced)).await,
+            Effect::SetAside { member, volumes } => require_done(
+                Box::pin(super::effects::set_aside::advance(
+                    self.bindings(),
+                    member,
+                    volumes,
+                ))
+                .await?,
+            ),
             Effect::OutOfService {
                 node,
                 tainted,

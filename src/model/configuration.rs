@@ -28,6 +28,7 @@ impl std::fmt::Display for EntryKey {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self.kind {
             EntryKind::Rules
+            | EntryKind::Data
             | EntryKind::Setting
             | EntryKind::Local
             | EntryKind::Role
@@ -51,6 +52,9 @@ impl std::fmt::Display for EntryKey {
 pub enum EntryKind {
     /// A table in memory. Its rows replicate, so it makes no difference between members.
     Table,
+    /// A database or a table. It is no difference in the configuration: see
+    /// [`Configuration::data_missing_on`].
+    Data,
     /// A list of access rules, which is compared as a whole.
     Rules,
     User,
@@ -135,6 +139,7 @@ impl Configuration {
             if matches!(
                 key.kind,
                 EntryKind::Table
+                    | EntryKind::Data
                     | EntryKind::Cache
                     | EntryKind::Edits
                     | EntryKind::Local
@@ -166,6 +171,17 @@ impl Configuration {
             });
         }
         found
+    }
+
+    /// The databases and tables of this primary that a replica lacks.
+    pub fn data_missing_on(&self, replica: &Self) -> BTreeSet<EntryKey> {
+        let own = self
+            .entries
+            .keys()
+            .filter(|key| key.kind == EntryKind::Data);
+        own.filter(|key| !replica.entries.contains_key(key))
+            .cloned()
+            .collect()
     }
 
     /// The values of its own that a replica loses when it is configured like this primary.

@@ -160,6 +160,9 @@ pub enum MemberIs {
     ConfiguredLike { other: PodName, except: Vec<String> },
     /// With these entries of its configuration set.
     ConfiguredWith(Vec<String>),
+    /// Not known to have started with a new database: it has this identifier, if any, and has
+    /// created no data directory beside an older one.
+    WithItsData { system_id: Option<String> },
     /// Without client sessions, or not responding.
     WithoutClients,
 }

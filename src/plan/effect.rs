@@ -144,6 +144,12 @@ pub enum Effect {
     },
     /// Deletes a PVC, and with most reclaim policies its data.
     DeleteClaim { claim: ObjectRef },
+    /// Takes its PVs from a member without a pod, and deletes their empty PVCs, so that it gets new
+    /// volumes. The PVs are retained until `cleanup`.
+    SetAside {
+        member: PodName,
+        volumes: Vec<BoundVolume>,
+    },
     /// Deletes an unused PV and its data.
     DeleteVolume {
         volume: ObjectRef,
@@ -394,6 +400,9 @@ impl std::fmt::Display for Effect {
                 write!(f, "snapshot {claims}, and wait until ready")
             }
             Self::DeleteClaim { claim } => write!(f, "delete pvc/{}", claim.name),
+            Self::SetAside { member, .. } => {
+                write!(f, "unbind the old volumes of {member}, and keep them")
+            }
             Self::DeleteVolume {
                 volume,
                 orphaned: false,
@@ -603,6 +612,7 @@ impl Effect {
             Self::Hold { member }
             | Self::Release { member, .. }
             | Self::Fence { member, .. }
+            | Self::SetAside { member, .. }
             | Self::OutOfService { member, .. }
             | Self::DeleteHelperPod { member, .. } => {
                 vec![member.as_str()]
@@ -697,7 +707,7 @@ impl Effect {
             Self::Fence { volumes, .. } if volumes.is_empty() => {
                 pod_permissions(&["get", "patch", "delete"])
             }
-            Self::Fence { .. } => {
+            Self::Fence { .. } | Self::SetAside { .. } => {
                 storage_permissions(&["get", "list", "patch", "create", "delete"])
             }
             Self::Rebind(_) => [

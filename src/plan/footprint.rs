@@ -276,7 +276,7 @@ impl Effect {
                 .collect(),
             Self::DeleteClaim { claim } => vec![Touch::Claim(&claim.name)],
             Self::DeleteVolume { volume, .. } => vec![of_volume(&volume.name)],
-            Self::Fence { volumes, .. } => of_volumes(volumes),
+            Self::Fence { volumes, .. } | Self::SetAside { volumes, .. } => of_volumes(volumes),
             Self::Adopt(adoption) => adoption.touches(),
             Self::Rebind(rebinding) => {
                 let mut found = Vec::new();

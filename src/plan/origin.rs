@@ -374,6 +374,7 @@ fn reword_effect(effect: &mut Effect) {
         | Effect::Hold { .. }
         | Effect::Release { .. }
         | Effect::Fence { .. }
+        | Effect::SetAside { .. }
         | Effect::Rebind(_)
         | Effect::Adopt(_)
         | Effect::OutOfService { .. }

@@ -304,6 +304,7 @@ fn risk_to_data(rule: Rule) -> Option<&'static str> {
         Rule::Ephemeral => "all data outside of PVCs is LOST with its pod",
         Rule::Restored => "all writes since the copy are LOST",
         Rule::Unlogged => "the rows of all unlogged tables are LOST",
+        Rule::MissingTables => "clients LOSE the tables that the candidate lacks",
         Rule::Subscribers => "consumers of replication slots may MISS changes",
         Rule::Errant => "members may DIFFER by errant transactions",
         Rule::Filters => "writes that replication filters have skipped may be LOST",

@@ -35,6 +35,7 @@ pub use commands::restart::{
     upgrade_notes,
 };
 pub use commands::scale::down::{ScaleDown, scale_down};
+pub use commands::scale::kept::rejected_member;
 pub use commands::scale::up::{ScaleUp, scale_up};
 pub use commands::{adopt, debug, drain, session};
 pub use parts::gitops::rollout_freeze_note;

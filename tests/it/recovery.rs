@@ -437,7 +437,7 @@ async fn sweep(
 }
 
 /// The effects that need no scenario.
-const NOT_SIMULATED: [&str; 9] = [
+const NOT_SIMULATED: [&str; 10] = [
     // The simulation has no revisions and no CSI drivers: `tests/scenes` has these.
     "FreezeRollout",
     "SetTemplate",
@@ -446,6 +446,8 @@ const NOT_SIMULATED: [&str; 9] = [
     // `tests/scenes/debug.rs` has a fault at each write.
     "Debug",
     "Adopt",
+    // `tests/scenes/kept_volumes.rs` kills it at each write.
+    "SetAside",
     // Its servers keep no data on volumes: `tests/live/exchange.rs` kills the exchange at each
     // step.
     "Rebind",

@@ -393,13 +393,8 @@ fn of_a_chart_whose_first_member_is_always_the_primary() {
         db.send("SELECT txid_current(), pg_switch_wal(); CHECKPOINT")
             .unwrap();
     }
-    let stopped = db.namespace.try_job("scale-up pg --replicas 3");
-    assert!(
-        stopped.code != 0 && stopped.stderr.contains("--delete-pvcs"),
-        "{stopped:?}"
-    );
-    assert_eq!(db.namespace.replicas("pg"), 2);
-    db.job("scale-up pg --replicas 3 --delete-pvcs");
+    let added = db.job("scale-up pg --replicas 3");
+    assert!(added.contains("has removed the WAL"), "{added}");
     db.job("promote pg --to pg-2");
     db.finish(&workload("postgres-chart"));
 }
@@ -437,9 +432,8 @@ fn of_a_pair_of_postgresql_in_two_statefulsets() {
     db.namespace.exec("copy-1", &promote).ok();
     db.kubectl("scale statefulset copy --replicas 1");
     db.kubectl("wait pod/copy-1 --for=delete --timeout=2m");
-    let stopped = db.namespace.try_job("scale-up copy --replicas 2");
-    assert!(stopped.stderr.contains("that of a primary"), "{stopped:?}");
-    db.job("scale-up copy --replicas 2 --delete-pvcs");
+    let added = db.job("scale-up copy --replicas 2");
+    assert!(added.contains("that of a primary"), "{added}");
     db.job("scale-down copy --replicas 1 --delete-pvcs");
 
     // With a wrong port, the only replica is disconnected.
@@ -488,9 +482,8 @@ fn of_a_pair_of_mariadb_whose_names_all_differ() {
         let logs = db.send("SHOW BINARY LOGS")?;
         (logs.lines().count() == 1).then_some(()).ok_or(logs)
     });
-    let stopped = db.namespace.try_job("scale-up sql-s-node --replicas 2");
-    assert!(stopped.stderr.contains("cannot catch up"), "{stopped:?}");
-    db.namespace.follow("sql-s-node", "sql-s-node-1");
+    let added = db.job("scale-up sql-s-node --replicas 2");
+    assert!(added.contains("needs new volumes"), "{added}");
     db.job("scale-down sql-s-node --replicas 1 --delete-pvcs");
     db.finish(&workload("mariadb-pair"));
 }

@@ -30,6 +30,7 @@ mod failover;
 mod failover_faults;
 mod galera;
 mod kafka;
+mod kept_volumes;
 mod layouts;
 mod life;
 mod lost_primary;

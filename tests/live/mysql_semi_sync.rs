@@ -120,7 +120,8 @@ fn stays_semi_synchronous(family: Family, namespace: &Namespace, words: &SemiSyn
     family.sql(
         namespace,
         &first,
-        "CREATE DATABASE semi; CREATE TABLE semi.kept (n INT PRIMARY KEY)",
+        "CREATE DATABASE semi; CREATE TABLE semi.kept (n INT PRIMARY KEY); CREATE USER IF NOT \
+         EXISTS semi; GRANT INSERT ON semi.* TO semi",
     );
 
     let turns = in_turns(&first, &second, 2);

@@ -435,7 +435,7 @@ fn is_scaled_up(engine: Engine) {
     db.run("promote SET --to 1");
     db.run("scale-down SET --replicas 2");
     db.run("scale-up SET --replicas 3");
-    db.assert_healthy("a member is added on its old volume");
+    db.assert_healthy("a member is added that has an old volume");
     db.run("scale-down SET --replicas 2");
     db.run("scale-up SET --replicas 3 --delete-pvcs");
     db.assert_healthy("a member is added on a new volume");

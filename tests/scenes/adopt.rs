@@ -24,6 +24,9 @@ const OPERATION: &str = "kubectl-stateful.io/operation";
 const OLD: &str = "persistentvolumes/old";
 const CLAIM: &str = "persistentvolumeclaims/data-db-0";
 
+/// The annotation of a PV whose helper pod keeps running, until its test lets it fail.
+pub(crate) const STALE: &str = "test/stale";
+
 impl Cluster {
     /// Ends the helper pods that inspect or arrange a volume as soon as they run.
     pub(crate) fn finish_volume_helpers(&mut self) {
@@ -34,6 +37,10 @@ impl Cluster {
             let is_known =
                 operation.starts_with("volume.") || operation.starts_with("postgres.inspect");
             if !is_known || pod["status"]["phase"] != "Running" {
+                continue;
+            }
+            let is_stale = |volume: &Value| volume["metadata"]["annotations"][STALE].is_string();
+            if pvcs_of(&pod).any(|claim| self.volume_of(claim).is_some_and(is_stale)) {
                 continue;
             }
             let mut end = json!({"exitCode": 0, "reason": "Completed"});

@@ -99,6 +99,7 @@ mod holds;
 mod installations;
 mod interruptions;
 mod kafka;
+mod kept_volumes;
 mod labels;
 mod migrate;
 mod migrate_interference;

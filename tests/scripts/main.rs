@@ -11,6 +11,7 @@ mod adopt;
 mod clients;
 mod cures;
 mod image;
+mod kept_volumes;
 mod mysql;
 mod mysql_configuration;
 mod mysql_preconditions;

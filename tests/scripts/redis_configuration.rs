@@ -290,6 +290,23 @@ fn keys_are_compared_with_their_number_before_the_stop() {
 }
 
 #[test]
+fn a_master_that_starts_empty_fails_despite_expiring_keys_and_later_writes() {
+    let mut set = start_with("appendonly yes");
+    for key in ["a", "b", "c"] {
+        redis_cli(&set, 0, &format!("EXPIRE {key} 3600"));
+    }
+    run(&set, 0, "count-keys");
+    restart_with(&mut set, 0, "appendfilename other.aof");
+    set.wait_for_role(0, Role::Primary);
+    redis_cli(&set, 0, "MSET w 1 x 2 y 3 z 4");
+    let arguments = ["/data/dump.rdb", "yes", "current"].map(str::to_owned);
+    let why = set
+        .run_operation(0, "redis.check-keys", &arguments, "")
+        .unwrap_err();
+    assert!(why.contains("without data, and had 3 keys"), "{why}");
+}
+
+#[test]
 fn status_starts_no_server_and_a_restore_that_cannot_log_in_only_warns() {
     let set = start_with_data(&REDIS);
     redis_cli(&set, 0, "CONFIG SET hz 20");

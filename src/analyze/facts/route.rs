@@ -191,7 +191,7 @@ impl<'a> Database<'a, '_> {
         let is_for_writers = |service: &&Service| {
             // Beside a Service for writes, the governing one only gives the pods their names.
             let only_gives_names = route.can_follow() && gives_names(service, set);
-            is_fixed(service) && !only_gives_names && !is_named_for_reads(service)
+            is_fixed(service) && !only_gives_names
         };
         route.fixed = route
             .exclusive

@@ -59,11 +59,18 @@ impl Change<'_> {
 
     /// For a run that ends before its member has started.
     pub(super) fn warn_of_lost_settings(&self, run: &Run) {
-        if let Some(member) = run.member_awaiting(DowntimeStage::RestoreSettings) {
-            self.context.ui.warn(&format!(
+        let Some(member) = run.member_awaiting(DowntimeStage::RestoreSettings) else {
+            return;
+        };
+        let rolling = run.plan.rolling();
+        let warning = if rolling.is_some_and(|rolling| rolling.kind.is_rollout()) {
+            format!("any saved configuration of {member} is applied only by the next `rollout`")
+        } else {
+            format!(
                 "ending this run LOSES the unsaved configuration of {member}: set it again later"
-            ));
-        }
+            )
+        };
+        self.context.ui.warn(&warning);
     }
 
     async fn read_pod(&self, plan: &Plan, member: &PodName) -> Option<Pod> {

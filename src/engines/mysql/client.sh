@@ -98,7 +98,19 @@ log_in() {
   reply=$refusal user=$first_user
   return 1
 }
-# Prints the standard input without the option that `start-read-only-mariadb.sh` has written.
+# Makes MariaDB start read-only on the data directory $1, if that is the home directory of its process.
+add_read_only_option() (
+  umask 077
+  file=$1/.my.cnf
+  {
+    if [ -e "$file" ]; then without_read_only_option <"$file"; fi
+    printf '%s\n' '# kubectl stateful: failed primary or replica, read-only until it is promoted.' \
+      '[mysqld]' 'read_only=ON' '# kubectl stateful: end'
+  } >"$file.new"
+  if [ "$(id -u)" = 0 ]; then chown "$(stat -c %u:%g "$1/mysql")" "$file.new"; fi
+  mv "$file.new" "$file"
+)
+# Prints the standard input without that option.
 without_read_only_option() {
   is_ours=
   while IFS= read -r line || [ -n "$line" ]; do

@@ -30,6 +30,8 @@ const COPY_MYSQL: &str = concat!(
     include_str!("clone/mysql.sh")
 );
 
+const LOG_FILES: &str = include_str!("kept/log-files.sh");
+
 const EVENTS: &str = concat!(include_str!("events.sh"), include_str!("replica-events.sh"));
 
 operations! {
@@ -145,6 +147,14 @@ operations! {
             args,
         )
     };
+    LIST_LOGS = "mysql.list-logs" ()
+        => |args| script(&[LOG_FILES, include_str!("kept/list-logs.sh")].concat(), args);
+    INSPECT_OLD_DATA = "mysql.inspect-old-data" (Path) => |args| {
+        change_argv(
+            &[LOG_FILES, include_str!("kept/inspect-old-data.sh")].concat(),
+            &[&[HELPER_INPUT], args].concat(),
+        )
+    };
     LIMIT_DATA_LOSS = "mysql.limit-data-loss" (Word, Word, Number, Number) => |args| {
         limit_data_loss(
             include_str!("promotion/measure-data-loss.sh"),
@@ -204,6 +214,7 @@ pub(super) const PIPES: &[(Definition, Definition)] = &[
     (EXPORT_CONFIGURATION, IMPORT_CONFIGURATION),
     (EXPORT_CONFIGURATION, ADOPT_CONFIGURATION),
     (FENCE, CATCH_UP),
+    (LIST_LOGS, INSPECT_OLD_DATA),
     (READ_SAVED_CREDENTIALS, DEMOTE),
 ];
 

@@ -1,7 +1,6 @@
 //! A member on new volumes: a helper pod makes a physical copy of the primary, and then the member
 //! replicates from there.
 
-use super::configuration::configure_copy;
 use super::operations;
 use super::probed_pod::ProbedPods;
 use super::promotion::{PromotionCheck, steps};
@@ -44,8 +43,7 @@ pub(super) fn rebuild(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) 
     })
 }
 
-/// Plans the addition of a replica. Its old data may still have the primary of the time of its
-/// removal, and only the attempt shows whether the binary log reaches back that far.
+/// Plans the addition of a replica. Its old data may still name the primary by another address.
 pub(super) fn addition(answers: &ProbeAnswers<'_>, request: &AdditionRequest<'_>) -> Addition {
     let topology = answers.topology;
     if topology.is_peer_cluster() || topology.has_failover_manager() {
@@ -82,9 +80,15 @@ pub(super) fn addition(answers: &ProbeAnswers<'_>, request: &AdditionRequest<'_>
         ensures: vec![follows],
         ..steps::replicate_from(&request.server(), primary, server)
     };
+    let Some(directory) = server.variable("datadir") else {
+        return Addition::by_template();
+    };
     Addition {
         after: vec![follow],
-        ..Addition::new(OldVolume::CatchesUp)
+        ..Addition::inspecting(
+            primary.process(operations::LIST_LOGS.with(&[])),
+            operations::INSPECT_OLD_DATA.with(&[directory]),
+        )
     }
 }
 
@@ -298,10 +302,6 @@ fn clone(
         rebuild.before.push(install);
         rebuild.after.push(uninstall);
     }
-    rebuild
-        .after
-        .extend(configure_copy(answers, primary, name, request.container));
-    rebuild.copies_settings = true;
     Ok(rebuild)
 }
 

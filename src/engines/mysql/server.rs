@@ -73,6 +73,8 @@ pub(super) struct Server {
     pub(super) events: Vec<Event>,
     /// The connected users to whom `read_only` does not apply; MariaDB only.
     pub(super) privileged_users: Option<String>,
+    /// Whether `read_only` applies to no account that may insert rows; MariaDB only.
+    pub(super) has_only_privileged_writers: bool,
     /// The tables whose rows CLONE does not copy; MySQL only.
     pub(super) not_cloned: Option<String>,
     /// Whether its image is known to lack `mariadb-backup`; MariaDB only.
@@ -213,6 +215,7 @@ impl Server {
                 .filter_map(event)
                 .collect(),
             privileged_users: option("privileged_users").map(|users| identifiers(&users)),
+            has_only_privileged_writers: cell(&options, &["ordinary_writers"]) == Some("0"),
             not_cloned: cell(&copy, &["not_cloned"]).map(answer::one_line),
             lacks_backup: copy.contains_key("lacks_backup"),
             older_directory: cell(&directory, &["older"]).and_then(OlderDirectory::parse),

@@ -67,6 +67,15 @@ make_writable() {
   sql "$stop_replica; $set_writable;"
   reset_read_only_default
 }
+# Makes a replica read-only, whatever its template does. MariaDB then starts so too, if it reads option files in its data directory.
+# MySQL gets no more than read_only: start scripts write as root.
+keep_replica_read_only() {
+  is_read_only=$(sql 'SELECT @@GLOBAL.read_only;')
+  case $is_read_only in 0 | OFF) sql 'SET SESSION lock_wait_timeout = 20; SET GLOBAL read_only = ON;' ;; esac
+  if [ "$family" = mysql ]; then return; fi
+  data_directory=$(sql 'SELECT @@datadir;')
+  add_read_only_option "$data_directory"
+}
 # Sets variables that exist on this server; names and values alternate.
 set_variables() {
   while [ "$#" -gt 1 ]; do
@@ -80,7 +89,7 @@ set_variables() {
     shift 2
   done
 }
-# Removes the read-only option that `start-read-only-mariadb.sh` wrote.
+# Removes the read-only option of `add_read_only_option`.
 remove_read_only_option() {
   if [ "$family" = mysql ]; then return; fi
   options=$(sql 'SELECT @@datadir;')/.my.cnf

@@ -53,11 +53,8 @@ pub(super) fn addition(answers: &ProbeAnswers<'_>, request: &AdditionRequest<'_>
         addition.is_cloned_by_template = addition.objections.is_empty();
         return addition;
     }
-    if found.is_none() {
-        match inspection(primary, &probed_pods) {
-            Some(task) => addition.inspection = Some(task),
-            None => addition.old_volume = OldVolume::Unknown("its directory is unknown".to_owned()),
-        }
+    if addition.old_volume == OldVolume::CatchesUp {
+        addition = inspection(primary, &probed_pods, found.is_some());
     }
 
     let standbys: Vec<_> = topology
@@ -138,21 +135,23 @@ fn check_admits(
     )
 }
 
-/// Without a slot, only the old data itself tells which WAL it needs.
-fn inspection(primary: &MemberServer, probed_pods: &ProbedPods<'_>) -> Option<HelperTask> {
+/// Only the old data itself tells whose it is, and without a slot which WAL it needs.
+fn inspection(primary: &MemberServer, probed_pods: &ProbedPods<'_>, has_slot: bool) -> Addition {
     // The StatefulSets of a database may have different directories.
     let server = probed_pods
         .servers()
-        .max_by_key(|server| server.in_recovery)?;
-    let directory = server.settings.data_directory.as_deref()?;
-    let description = format!(
-        "check in a helper pod that the old data can catch up with {}",
-        primary.pod.name
-    );
-    Some(HelperTask {
-        input: Some(primary.process(OLDEST_WAL.with(&[]))),
-        ..HelperTask::alone(description, INSPECT_OLD_DATA.with(&[directory]))
-    })
+        .max_by_key(|server| server.in_recovery);
+    let Some(directory) = server.and_then(|one| one.settings.data_directory.as_deref()) else {
+        return Addition::new(OldVolume::Unknown("its directory is unknown".to_owned()));
+    };
+    let mut arguments = vec![directory];
+    if has_slot {
+        arguments.push("slot");
+    }
+    Addition::inspecting(
+        primary.process(OLDEST_WAL.with(&[])),
+        INSPECT_OLD_DATA.with(&arguments),
+    )
 }
 
 /// Plans the rebuild of a standby.

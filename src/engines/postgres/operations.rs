@@ -189,7 +189,7 @@ operations! {
         => |args| helper_script(include_str!("clone.sh"), "ok", args);
     OLDEST_WAL = "postgres.oldest-wal" () => |args| script(include_str!("oldest-wal.sh"), args);
     /// The data directory.
-    INSPECT_OLD_DATA = "postgres.inspect-old-data" (Path)
+    INSPECT_OLD_DATA = "postgres.inspect-old-data" (Path) [OneOf(&["slot"])]
         => |args| stopped_data_script(include_str!("inspect-old-data.sh"), args);
 }
 

@@ -17,10 +17,12 @@ has_other_path() {
   [ "${old_snapshot%/*}" -ef "$directory" ] || return 0
   [ "$appendonly" = no ] && ! [ "$old_snapshot" -ef "$snapshot" ]
 }
-# Sets $old_keys to the number that `count-keys.sh` has recorded, or to nothing. The copy in memory is for a repetition of this step.
+# Sets $old_keys and $all_old_keys to the numbers that `count-keys.sh` has recorded, or to nothing. The copy in memory is for a
+# repetition of this step.
 read_old_keys() {
-  old_keys=$(cat "$state.keys" || cat "$directory/$key_count" || cat "${old_snapshot%/*}/$key_count") || true
-  case $old_keys in '' | *[!0-9]*) old_keys= ;; *) echo "$old_keys" >"$state.keys" ;; esac
+  counts=$(cat "$state.keys" || cat "$directory/$key_count" || cat "${old_snapshot%/*}/$key_count") || true
+  old_keys=${counts%%"$newline"*} all_old_keys=${counts##*"$newline"}
+  case $old_keys$all_old_keys in '' | *[!0-9]*) old_keys='' all_old_keys='' ;; *) echo "$counts" >"$state.keys" ;; esac
 }
 may_have_lost_keys() { [ -z "$old_keys" ] || [ $((keys * 2)) -lt "$old_keys" ]; }
 check_master() {
@@ -33,6 +35,9 @@ check_master() {
       keep_ignored_files
       report_loss "the master has started with appendonly $appendonly, and may lack writes: $counted" "$kept"
     fi
+  elif [ "${all_old_keys:-0}" != 0 ] && has_started_empty "$persistence"; then
+    keep_ignored_files
+    report_loss "the master has started without data, and had $all_old_keys keys" "$directory"
   elif [ -z "$old_keys" ]; then
     end_with_warning "the master has $keys keys; their earlier number is not in $directory, which may be another directory now, or was not writable"
   elif may_have_lost_keys; then

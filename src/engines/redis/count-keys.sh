@@ -1,5 +1,5 @@
 # Records the number of keys for the checks after the next start, which may be in another pod.
 count_keys
 # A restart may be the cure for a volume that cannot be written.
-echo "$lasting_keys" >"$directory/$key_count" || rm -f "$directory/$key_count" || true
+printf '%s\n' "$lasting_keys" "$keys" >"$directory/$key_count" || rm -f "$directory/$key_count" || true
 ok

@@ -3,7 +3,7 @@ kept=$directory/kubectl-stateful.not-loaded.$run_id
 # Each exists while the file of its kind is only a spare one, and has the run ID of the server that wrote it.
 aof_mark=$directory/kubectl-stateful.spare-aof
 snapshot_mark=$directory/kubectl-stateful.spare-snapshot
-# The name of the file with the number of keys without an expiry that the data had before a stop. `probe.sh` reads it too.
+# The name of the file with the keys that the data had before a stop: those without an expiry, and all. `probe.sh` reads it too.
 key_count=kubectl-stateful.keys
 
 # Sets $persistence, $appendonly and the paths. Before 7.0 there is no $aof_directory.

@@ -38,6 +38,11 @@ next_start() {
   # shellcheck disable=SC3013 # dash, bash and BusyBox have it
   case $wanted in /*) [ "$wanted" -ef "$directory" ] || has_other_path=yes ;; esac
   if wanted=$(configured dbfilename) && [ "$wanted" != "$(setting dbfilename)" ]; then has_other_path=yes; fi
+  if [ "$appendonly" = yes ] && [ -n "$is_file_edited" ]; then
+    for path_setting in appendfilename appenddirname; do
+      if wanted=$(configured "$path_setting") && present=$(setting "$path_setting") && [ "$wanted" != "$present" ]; then has_other_path=yes; fi
+    done
+  fi
   # Since 7.0, CONFIG SET cannot change the paths by default. An argument has then set them.
   if [ -n "$has_other_path" ] && { [ -n "$is_file_edited" ] || [ "$(setting enable-protected-configs)" != no ]; }; then
     echo unknown

@@ -7,7 +7,10 @@ use crate::engine::script::change_argv;
 use crate::plan::HELPER_INPUT;
 
 const CHANGE: &str = concat!(include_str!("settings.sh"), include_str!("change.sh"));
-const DATA_FILES: &str = include_str!("data-files.sh");
+const DATA_FILES: &str = concat!(
+    include_str!("started-empty.sh"),
+    include_str!("data-files.sh")
+);
 const SLOTS: &str = concat!(include_str!("../recipients.sh"), include_str!("slots.sh"));
 const MODULES: &str = include_str!("modules.sh");
 const ENTRIES: &str = concat!(
@@ -39,6 +42,15 @@ operations! {
         => |args| with_entries(include_str!("configuration/export.sh"), args);
     IMPORT_CONFIGURATION = "redis.import-configuration" (Word) [Word]
         => |args| with_entries(include_str!("configuration/import.sh"), args);
+    ADOPT_CONFIGURATION = "redis.adopt-configuration" (Word) [Word] => |args| {
+        with_entries(
+            concat!(
+                include_str!("configuration/adopt.sh"),
+                include_str!("configuration/import.sh")
+            ),
+            args,
+        )
+    };
     REVERT_CONFIGURATION = "redis.revert-configuration" ()
         => |args| with_entries(include_str!("configuration/revert.sh"), args);
     DISCARD_CONFIGURATION = "redis.discard-configuration" ()
@@ -82,6 +94,11 @@ operations! {
         => |args| server(&[MODULES, include_str!("show-config.sh")].concat(), args);
     SEED_CONFIG = "redis.seed-config" (Path, Host, Number, Word)
         => |args| change_argv(include_str!("seed-config.sh"), &[&[HELPER_INPUT], args].concat());
+    SHOW_HISTORY = "redis.show-history" () => |args| server(include_str!("show-history.sh"), args);
+    /// The snapshot, and the configuration file if that is on the volume.
+    INSPECT_OLD_DATA = "redis.inspect-old-data" (Path) [Path] => |args| {
+        change_argv(include_str!("inspect-old-data.sh"), &[&[HELPER_INPUT], args].concat())
+    };
     CLUSTER_FAILOVER = "redis.cluster-failover" ()
         => |args| server(include_str!("promotion/cluster-failover.sh"), args);
     CLUSTER_FAILOVER_FORCE = "redis.cluster-failover-force" ()
@@ -141,7 +158,9 @@ operations! {
 
 pub(super) const PIPES: &[(Definition, Definition)] = &[
     (EXPORT_CONFIGURATION, IMPORT_CONFIGURATION),
+    (EXPORT_CONFIGURATION, ADOPT_CONFIGURATION),
     (ROLE, CONFIGURE_REPLICA),
+    (SHOW_HISTORY, INSPECT_OLD_DATA),
     (SHOW_CONFIG, SEED_CONFIG),
 ];
 

@@ -18,6 +18,7 @@ const SERVER_SCRIPT: &str = concat!(
     include_str!("settings.sh"),
     include_str!("next-start.sh"),
     include_str!("modules.sh"),
+    include_str!("started-empty.sh"),
     include_str!("../older_directory.sh"),
     include_str!("probe.sh")
 );

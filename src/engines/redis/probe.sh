@@ -23,6 +23,7 @@ print_setting dir "$directory"
 if [ -r "$directory/kubectl-stateful.keys" ] && read -r recorded <"$directory/kubectl-stateful.keys"; then
   printf '== recorded-keys\n%s\n' "$recorded"
 fi
+if has_started_empty "$answer"; then printf '== started-empty\nyes\n'; fi
 # No file records when a directory was first used. Since 7.0, a server reports whether its snapshot,
 # or the base of its append-only file, was empty.
 case $answer in *rdb_last_load_keys_loaded:0*)

@@ -39,8 +39,8 @@ pub(super) fn rebuild(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) 
     }
 }
 
-/// Plans the addition of a replica. With any old data it can resync, but its configuration may
-/// still have the master of the time of its removal.
+/// Plans the addition of a replica. A resync erases its old data, which must therefore be an
+/// earlier state of the master. Its configuration may still name that by another address.
 pub(super) fn addition(answers: &ProbeAnswers<'_>, request: &AdditionRequest<'_>) -> Addition {
     let probed_pods = read_pods(answers.pods, answers.outputs);
     if only_sentinel(&request.workload.template.containers).is_some() {
@@ -70,10 +70,33 @@ pub(super) fn addition(answers: &ProbeAnswers<'_>, request: &AdditionRequest<'_>
         undo: Undo::not_needed(ALWAYS_FOLLOW),
         ..follow
     };
+    let Some(inspection) = inspection(request, master, &probed_pods) else {
+        let why = "its files are unknown";
+        return Addition::new(OldVolume::Unknown(why.to_owned()));
+    };
     Addition {
         after: vec![follow],
-        ..Addition::new(OldVolume::CatchesUp)
+        ..inspection
     }
+}
+
+/// A member of the same StatefulSet shows where the files are.
+fn inspection(
+    request: &AdditionRequest<'_>,
+    master: &MemberServer,
+    probed_pods: &ProbedPods<'_>,
+) -> Option<Addition> {
+    let is_sibling = |name: &str| request.workload.ordinal_of(name).is_some();
+    let (_, example) = probed_pods
+        .responding()
+        .max_by_key(|(probed, _)| is_sibling(probed.name()))?;
+    let is_kept = |file: &&str| is_on_pvc(request.workload, &request.container, file);
+    let mut arguments = vec![example.snapshot.value()?.as_str()];
+    arguments.extend(example.file.as_deref().filter(is_kept));
+    Some(Addition::inspecting(
+        master.process(operations::SHOW_HISTORY.with(&[])),
+        operations::INSPECT_OLD_DATA.with(&arguments),
+    ))
 }
 
 /// The host and the port at which replicas reach the master.

@@ -82,6 +82,8 @@ pub(super) struct Server {
     pub(super) keys: Known<u64>,
     /// Number of keys without an expiry that a run has recorded on its volume before a stop.
     pub(super) recorded_keys: Known<u64>,
+    /// Whether it is known to have found no data at its start, whatever it has by now.
+    pub(super) has_started_empty: bool,
     /// The cluster state that it reports.
     pub(super) state: Known<State>,
     /// The cluster nodes that it lists.
@@ -258,6 +260,7 @@ impl Server {
                 .map_or(0, |all| *all),
             keys: all_keys(parts),
             recorded_keys: number(parts, "recorded-keys"),
+            has_started_empty: parts.contains_key("started-empty"),
             next_start: NextStart::of(parts),
             bundled_modules: BundledModules::of(parts),
             has_config: !parts.contains_key("without-config"),

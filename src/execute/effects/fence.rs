@@ -148,7 +148,7 @@ impl Fence<'_> {
     }
 
     /// Reads a PVC and its PV, which must not belong to another PVC by now.
-    async fn read(&self, planned: &BoundVolume) -> Result<(Pvc, Pv), ClusterError> {
+    pub(super) async fn read(&self, planned: &BoundVolume) -> Result<(Pvc, Pv), ClusterError> {
         let BoundVolume { claim, volume } = planned;
         let volume = self
             .bindings

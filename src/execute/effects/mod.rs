@@ -36,6 +36,7 @@ pub(super) mod replacement;
 pub(crate) mod resize;
 pub(crate) mod rollout;
 pub(super) mod routing;
+pub(super) mod set_aside;
 pub(crate) mod statefulset;
 pub(crate) mod volume_snapshots;
 

@@ -317,6 +317,13 @@ impl<'a> Needs<'a> {
                 }
             }
             Effect::DeleteClaim { claim } => self.delete(Kind::Pvc, &claim.name),
+            Effect::SetAside { volumes, .. } => {
+                for BoundVolume { claim, volume } in volumes {
+                    self.set_aside(&claim.name, volume);
+                    self.keeper(&claim.name, volume, Weight::Advisory);
+                    self.delete(Kind::Pvc, &claim.name);
+                }
+            }
             Effect::DeleteVolume { volume, orphaned } => {
                 self.request(Request::DeleteVolume {
                     volume,

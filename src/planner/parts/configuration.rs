@@ -9,8 +9,8 @@ use std::collections::BTreeSet;
 
 use super::crash_loop::is_server_down;
 use super::members::member_server;
-use crate::engine::MemberServer;
 use crate::engine::configuration::{Configurator, MemoryKeeper};
+use crate::engine::{MemberServer, Rebuild};
 use crate::model::{
     Applies, Configuration, EntryKey, EntryKind, Known, Objection, Place, PodName, Role, Rule,
     Verdict, entry_names,
@@ -260,6 +260,25 @@ fn restore_on(server: &MemberServer, memory: &MemoryKeeper) -> Effect {
     )
 }
 
+/// A rollout that fails leaves its member down, with the entries that it has saved on its volume,
+/// and the StatefulSet frozen for the next one.
+fn restore_after_failed_rollout(situation: &Situation<'_>, member: &StoppedMember) -> Option<Step> {
+    let name = &member.name;
+    if member.returns != Returns::Unchanged
+        || !situation.set_of(name.as_str()).is_rollout_frozen()
+        || situation.pod(name)?.claims.is_empty()
+    {
+        return None;
+    }
+    let server = member_server(situation, name).ok()?;
+    let effect = restore_on(&server, memory_keeper(situation)?);
+    let undo = Undo::not_needed("these are the earlier values");
+    Some(Step {
+        when: When::IfPossible,
+        ..Step::idempotent(effect, undo, START_TIMEOUT)
+    })
+}
+
 /// Refuses a switchover if the query has failed on only one of the two members. If it fails on
 /// both, the installation does not permit it, and the plan has a caveat instead.
 pub(crate) fn check_comparable(
@@ -297,6 +316,7 @@ impl Settings {
         let name = &member.name;
         let mut settings = Self::default();
         if is_server_down(situation, name) {
+            settings.restore = restore_after_failed_rollout(situation, member);
             return settings;
         }
 
@@ -330,7 +350,7 @@ impl Settings {
     /// For a member that starts with other data.
     pub(crate) fn lost(situation: &Situation<'_>, member: &PodName) -> Self {
         Self {
-            caveats: Vec::from_iter(lost_from_memory(situation, member)),
+            caveats: Vec::from_iter(Volatile::of(situation, member, false).caveat(member)),
             ..Self::default()
         }
     }
@@ -528,6 +548,57 @@ pub(crate) fn align_replicas(situation: &Situation<'_>, primary: &PodName) -> Ve
     steps
 }
 
+/// The primary, and those of its entries that a replica on new volumes gets from it.
+fn entries_for_new_pod(situation: &Situation<'_>, fill: &Rebuild) -> Option<(PodName, Keys)> {
+    let primary = &situation.topology.primaries().next()?.pod;
+    let can_adopt = situation.engine.configurator.as_ref()?.adopt.is_some();
+    if !can_adopt || fill.objection.is_some() || !situation.is_sole_primary(primary) {
+        return None;
+    }
+    let configuration = situation.topology.configuration_of(primary)?;
+    let keys = configuration.keys_with(|entry| entry.is_own() && entry.applies != Applies::Never);
+    (!keys.is_empty()).then(|| (primary.clone(), keys))
+}
+
+/// The step that gives a replica whose pod does not exist yet the users and settings of the
+/// primary.
+pub(crate) fn copy_to_new_pod(
+    situation: &Situation<'_>,
+    member: &PodName,
+    fill: &Rebuild,
+) -> Option<Step> {
+    let (from, keys) = entries_for_new_pod(situation, fill)?;
+    let configurator = situation.engine.configurator.as_ref()?;
+    let primary = member_server(situation, &from).ok()?;
+    let names = few(&entry_names(&keys));
+    let effect = Effect::PipeToNewPod {
+        from: primary.process(configurator.export.with_entries(&keys)),
+        member: member.clone(),
+        container: situation.container_of(member),
+        description: format!("configure {member} like {from}: {names}"),
+        operation: configurator.adopt.as_ref()?.with_entries(&keys),
+    };
+    let undo = Undo::not_needed("it changes only the new replica");
+    Some(Step {
+        requires: vec![Check::Member(member.clone(), MemberIs::Responding)],
+        ..Step::idempotent(effect, undo, TIMEOUT)
+    })
+}
+
+/// Names the entries in the memory of a rebuilt member that it does not get from the primary.
+pub(crate) fn lost_in_rebuild(
+    situation: &Situation<'_>,
+    member: &PodName,
+    fill: &Rebuild,
+) -> Option<String> {
+    let mut volatile = Volatile::of(situation, member, false);
+    volatile.lost.retain(|key| key.kind != EntryKind::Role);
+    if let Some((_, copied)) = entries_for_new_pod(situation, fill) {
+        volatile.lost = &volatile.lost - &copied;
+    }
+    volatile.caveat(member)
+}
+
 pub(crate) fn switchover_caveats(
     situation: &Situation<'_>,
     from: &PodName,
@@ -568,11 +639,6 @@ pub(crate) fn failover_caveat(situation: &Situation<'_>, to: &PodName) -> Option
 
 pub(crate) fn restart_caveats(situation: &Situation<'_>, member: &PodName) -> Vec<String> {
     caveats_of_start(situation, member, &Volatile::of(situation, member, true))
-}
-
-/// Names the entries that a member loses if it starts with other files.
-pub(crate) fn lost_from_memory(situation: &Situation<'_>, member: &PodName) -> Option<String> {
-    Volatile::of(situation, member, false).caveat(member)
 }
 
 fn caveats_of_start(

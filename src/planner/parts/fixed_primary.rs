@@ -4,7 +4,7 @@
 use super::clients::{check_route, governing};
 use super::members::is_first_ordinal;
 use super::{pooler, role_reset};
-use crate::model::{Objection, Overrides, PodName};
+use crate::model::{Objection, Overrides, PodName, Rule};
 use crate::planner::Situation;
 use crate::planner::situation::pod_or_template;
 
@@ -68,5 +68,24 @@ pub(crate) fn check_other_primary(
             situation.with_answers(|answers| (promoter.why_primary_stays)(answers, set, primary)),
         );
     }
+    reasons.extend(check_manifest_is_harmless(situation, primary));
     reasons
+}
+
+/// The manifest of a Service names the first member, and may be applied again at any time. That
+/// must stop writes, and not send them to a replica.
+fn check_manifest_is_harmless(situation: &Situation<'_>, primary: &PodName) -> Option<Objection> {
+    if !is_first_ordinal(situation, primary) {
+        return None;
+    }
+    let route = situation.routes.to(primary);
+    let service = &route.value()?.repointable.first()?.meta.name;
+    let find_evidence = situation.engine.promoter.as_ref()?.privileged_clients;
+    let evidence = situation.with_answers(|answers| find_evidence(answers, primary))?;
+    let reason = format!(
+        "the manifest of service/{service} would send clients back to it, and {evidence}, whom \
+         read_only does not stop"
+    );
+    let fix = "let the application log in without SUPER and READ_ONLY ADMIN";
+    Some(Rule::FormerPrimary.permanent(reason).fix(fix))
 }

@@ -121,7 +121,8 @@ fn validate_effect(plan: &Plan, effect: &Effect) -> Result<(), String> {
         }
         Effect::Fence {
             member, volumes, ..
-        } => are_of_member(plan, volumes, member),
+        }
+        | Effect::SetAside { member, volumes } => are_of_member(plan, volumes, member),
         Effect::Rebind(rebinding) => {
             is_member(plan, rebinding.source.as_str())
                 && rebinding

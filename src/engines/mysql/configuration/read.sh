@@ -1,4 +1,4 @@
-# Prints the variables, accounts, plugins, foreign servers and MEMORY tables of the server, in the format of `Configurator::script`.
+# Prints the variables, accounts, plugins, foreign servers and tables of the server, in the format of `Configurator::script`.
 ask() { printf '%s\n' "$plain_session SET SESSION $limits; $1" | run_client --skip-column-names --default-character-set=utf8mb4; }
 
 # No table shows whether a variable is read-only (error 1238) or only global (1229), but an attempt in this session does.
@@ -65,5 +65,13 @@ of_users="information_schema.TABLES WHERE TABLE_SCHEMA NOT IN ('mysql', 'sys', '
 tables="SELECT COUNT(*) <= $max_tables INTO @are_few FROM (SELECT TABLE_NAME FROM $of_users LIMIT $((max_tables + 1))) AS listed;
   SELECT 'table', CONCAT(TABLE_SCHEMA, '.', TABLE_NAME), 'memory', 'never', 'active', '' FROM $of_users AND @are_few AND ENGINE = 'MEMORY';
   SELECT 'table', 'any_MEMORY_table', 'memory', 'never', 'active', '' FROM DUAL WHERE NOT @are_few;"
+
+# What was created with sql_log_bin = 0 is on one member only. Only a plan compares that. A directory in the data directory is no database.
+if [ -z "${estimates_places-}" ]; then
+  tables="$tables SELECT 'data', SCHEMA_NAME, 'volume', 'never', 'active', '' FROM information_schema.SCHEMATA
+      WHERE SCHEMA_NAME NOT IN ('sys', 'lost+found') AND SCHEMA_NAME NOT LIKE '#mysql50#%' ORDER BY 2 LIMIT 2000;
+    SELECT 'data', CONCAT(TABLE_SCHEMA, '.', TABLE_NAME), 'volume', 'never', 'active', '' FROM $of_users AND @are_listed;"
+  tables="SELECT COUNT(*) <= 2000 INTO @are_listed FROM (SELECT TABLE_NAME FROM $of_users LIMIT 2001) AS listed; $tables"
+fi
 
 ask "$settings $accounts $plugins $servers $tables"

@@ -15,6 +15,11 @@ carry_gtids() {
     if [ "$(id -u)" = 0 ]; then chown "$(stat -c %u:%g "$datadir/mysql")" "$state_file"; fi
   fi
 
+  own_index=$(sql 'SELECT @@log_bin_index;')
+  source_index=$datadir/${source_file%.*}.index
+  # shellcheck disable=SC3013 # dash, bash and BusyBox have it
+  if [ -n "$source_file" ] && ! [ "$source_index" -ef "$own_index" ]; then retire_log "$source_index"; fi
+
   # So a server with a binary log must have them itself. It logs a harmless statement with each.
   if [ "$has_binlog" != 1 ]; then return; fi
   logs_updates=$(sql 'SELECT @@log_slave_updates;')
@@ -25,4 +30,8 @@ carry_gtids() {
     origin=${one#*-}
     sql "SET SESSION gtid_domain_id = ${one%%-*}, server_id = ${origin%-*}, gtid_seq_no = ${one##*-}; FLUSH HOSTS;"
   done
+  retire_log "$own_index"
 }
+# Hides the files in the index $1 from the next server, because they lack the replicated transactions. It would start an outdated
+# replica in one of them, and skip the gap. Without them it refuses that replica. They stay on the volume, for a recovery.
+retire_log() { if [ -e "$1" ]; then mv "$1" "$1.earlier"; fi; }

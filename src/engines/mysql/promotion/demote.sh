@@ -24,6 +24,7 @@ for field in $received; do
   esac
 done
 options=$(sql "SELECT CONCAT($options);")
+keep_replica_read_only
 # An earlier attempt may have started replication, and must not be repeated from the same position.
 if [ "$start" != "$gtid" ] || [ -e "$(sql 'SELECT @@datadir;')/.kubectl-stateful-position" ]; then
   file=$(replica_status Relay_ _Log_File)

@@ -281,11 +281,13 @@ pub(super) fn notes(switchover: &Switchover<'_>) -> Vec<Text> {
              Service, or they write to a replica",
             connected.unwrap_or_default()
         ));
-        notes.push(
-            "MariaDB does not persist read_only: after a restart, the value in the configuration \
-             of the pod applies"
-                .into(),
-        );
+        if !switchover.primary.can_persist_read_only() {
+            notes.push(
+                "MariaDB does not persist read_only: after a restart, the value in the \
+                 configuration of the pod applies"
+                    .into(),
+            );
+        }
     }
 
     notes.extend(semi_sync_settings::note(switchover));

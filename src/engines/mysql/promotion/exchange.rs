@@ -22,7 +22,7 @@ use crate::engines::mysql::channel::Channel;
 use crate::engines::mysql::operations;
 use crate::engines::mysql::server::Server;
 use crate::model::{Objection, PodName, Rule, Workload};
-use crate::phrase::{few, kubectl, text};
+use crate::phrase::{Text, few, kubectl, text};
 use crate::plan::{AppliedWhen, Check, Effect, Reversal, Step, Summary, Undo};
 
 /// Returns why no replica can be promoted in its own pod, with its current configuration.
@@ -84,6 +84,11 @@ pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion<ExchangeDetai
 
     Promotion::unless_refused(objections(switchover), || Promotion {
         summary: summary(primary, candidate),
+        notes: Vec::from_iter(retired_log_note(
+            to,
+            candidate,
+            candidate.passes_log_to(switchover.primary),
+        )),
         before: [steps::save_credentials(to, to, "its next volumes")]
             .into_iter()
             .chain(copy_markers((to, candidate), (from, switchover.primary)))
@@ -114,6 +119,17 @@ pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion<ExchangeDetai
             .map(|(member, server)| awaited_if_current(follow(request, member), server))
             .collect(),
         ..Promotion::default()
+    })
+}
+
+/// See `retire_log` in `carry-gtids.sh`.
+fn retired_log_note(to: &MemberServer, candidate: &Server, passes_log: bool) -> Option<Text> {
+    (candidate.is_mariadb() && !passes_log).then(|| {
+        text!(
+            "any earlier binary log on the volume of {} has a gap: its files are no longer sent, \
+             and do not expire",
+            to.pod.name
+        )
     })
 }
 
@@ -273,7 +289,13 @@ pub(super) fn failover(failover: &Failover<'_>) -> Promotion<FailoverByExchangeD
         };
         Promotion {
             summary: plain.summary,
-            notes: behind.iter().map(rebuild).chain(semi_sync).collect(),
+            notes: (behind.iter().map(rebuild).chain(semi_sync))
+                .chain(retired_log_note(
+                    to,
+                    candidate,
+                    candidate.passes_log_to_source(),
+                ))
+                .collect(),
             before: vec![steps::save_credentials(to, to, "its next volumes")],
             fence: parked
                 .map(|sibling| Step {

@@ -62,6 +62,18 @@ pub(super) fn required_replicas(answers: &ProbeAnswers<'_>, member: &PodName) ->
     semi_sync::is_source_active(server)?.then(|| semi_sync::required_acks(server))
 }
 
+/// `read_only` of MariaDB does not apply to privileged users.
+pub(super) fn privileged_clients(answers: &ProbeAnswers<'_>, primary: &PodName) -> Option<String> {
+    let probed_pods = Server::read_pods(answers);
+    let server = probed_pods.answer_of(primary.as_str()).ok()?;
+    // This evidence comes first, because it does not depend on the moment.
+    if server.has_only_privileged_writers {
+        return Some("only privileged accounts may write".to_owned());
+    }
+    let users = server.privileged_users.as_ref()?;
+    Some(format!("privileged users are connected ({users})"))
+}
+
 type Switchover<'a> = replication::Switchover<'a, Server>;
 type Failover<'a> = replication::Failover<'a, Server>;
 

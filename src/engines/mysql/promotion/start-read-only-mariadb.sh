@@ -6,15 +6,7 @@ input_file=$1
 wait_for_input "$input_file"
 read -r _ _ dir <"$input_file" || [ -n "$dir" ]
 dir=${dir%/}
-file=$dir/.my.cnf
 if [ ! -d "$dir/mysql" ]; then failed "no MariaDB data found in $dir"; fi
-umask 077
-{
-  if [ -e "$file" ]; then without_read_only_option <"$file"; fi
-  printf '%s\n' '# kubectl stateful: failed primary, read-only until it is promoted.' \
-    '[mysqld]' 'read_only=ON' '# kubectl stateful: end'
-} >"$file.new"
-chown "$(stat -c %u:%g "$dir/mysql")" "$file.new"
-mv "$file.new" "$file"
+add_read_only_option "$dir"
 sync -f "$dir" || sync
 ok

@@ -15,6 +15,7 @@ pub(super) const CONFIGURATOR: Configurator = Configurator {
     script: |_, _| SCRIPT.to_owned(),
     export: operations::EXPORT_CONFIGURATION,
     import: operations::IMPORT_CONFIGURATION,
+    adopt: None,
     revert: operations::REVERT_CONFIGURATION,
     discard: operations::DISCARD_CONFIGURATION,
     memory: None,

@@ -25,6 +25,7 @@ pub(super) const CONFIGURATOR: Configurator = Configurator {
     script,
     export: operations::EXPORT_CONFIGURATION,
     import: operations::IMPORT_CONFIGURATION,
+    adopt: Some(operations::ADOPT_CONFIGURATION),
     revert: operations::REVERT_CONFIGURATION,
     discard: operations::DISCARD_CONFIGURATION,
     memory: Some(MemoryKeeper {

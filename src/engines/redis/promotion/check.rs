@@ -276,7 +276,12 @@ fn judge_loaded(pod: &str, server: &Server, planned_keys: &str) -> Verdict {
         Known::Value(recorded) => recorded > 0,
         Known::Unknown(_) => planned_keys != "0",
     };
+    // Keys that expire may be gone by now, but their file is not.
+    let had_file = had_keys || planned_keys != "0";
     match server.keys {
+        Known::Value(_) if server.has_started_empty && had_file => {
+            Verdict::broken(format!("{pod} has started without data"))
+        }
         Known::Value(0) if had_keys => Verdict::broken(format!("{pod} has started without data")),
         Known::Value(_) => Verdict::Passes,
         Known::Unknown(_) => Verdict::not_yet(format!("{pod} loads its data")),

@@ -247,7 +247,7 @@ pub(super) fn plan_rebuild(
         )
     };
     work.while_serving = vec![work.rules.with(prepare)];
-    work.afterwards = vec![Phase::of(resync_steps(relocation, &fill))];
+    work.afterwards = vec![Phase::of(resync_steps(situation, relocation, &fill))];
 
     // For a fenced member, the user has confirmed during the failover that its node is off.
     let silent = situation
@@ -465,7 +465,7 @@ fn replace_absent(situation: &Situation<'_>, relocation: &Relocation, fill: &Reb
 }
 
 /// The steps once the member has its new volumes.
-fn resync_steps(relocation: &Relocation, fill: &Rebuild) -> Vec<Step> {
+fn resync_steps(situation: &Situation<'_>, relocation: &Relocation, fill: &Rebuild) -> Vec<Step> {
     let running = runs_on_new_volumes(relocation);
     let started: Vec<Check> = [running]
         .into_iter()
@@ -475,7 +475,13 @@ fn resync_steps(relocation: &Relocation, fill: &Rebuild) -> Vec<Step> {
                 .flat_map(|clone| clone.rejoined_when.clone()),
         )
         .collect();
-    let mut steps = helper::once(started.clone(), fill.after.clone());
+    let mut steps = fill.after.clone();
+    steps.extend(configuration::copy_to_new_pod(
+        situation,
+        &relocation.member,
+        fill,
+    ));
+    let mut steps = helper::once(started.clone(), steps);
     let description = format!("wait for {} to be in sync", relocation.member);
     let in_sync = fill
         .resynced_when
@@ -589,9 +595,7 @@ fn notes(
         ));
     }
 
-    if !fill.copies_settings {
-        notes.extend(configuration::lost_from_memory(situation, pod).map(Text::from));
-    }
+    notes.extend(configuration::lost_in_rebuild(situation, pod, fill).map(Text::from));
     if !member.is_absent {
         notes.push(text!(
             "settings that only {pod} has on its volume, such as a replication delay, are not kept"

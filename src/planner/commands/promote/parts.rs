@@ -69,6 +69,7 @@ impl<Details> PlanParts<Details> {
     pub(super) fn objections_to_switchover(&self, situation: &Situation<'_>) -> Vec<Objection> {
         let mut found = Vec::from_iter(candidates::check_ready(situation, &self.to));
         found.extend(candidates::check_lag(situation, &self.to));
+        found.extend(candidates::check_tables(situation, &self.from, &self.to));
         found.extend(full_volume::check(situation, &self.to));
         found.extend(check_comparable(situation, &self.from, &self.to));
         found.extend(self.objections(situation));

@@ -4,7 +4,7 @@ use jiff::Timestamp;
 
 use super::Restart;
 use crate::analyze::facts::{PodState, Row};
-use crate::model::{Known, PodManagement, PodName, Role, Verdict};
+use crate::model::{ContainerSpec, Known, PodManagement, PodName, Role, Verdict};
 use crate::plan::{
     Check, DowntimeStage, Effect, Goal, MemberIs, ObjectRef, OnFailure, Phase, Plan, PodIs,
     Returns, RolesHave, RunId, SetHas, Step, StoppedMember, Timeout, Undo,
@@ -80,6 +80,7 @@ pub(in crate::planner) fn replace(
             start
                 .is_intact
                 .push(Check::Roles(RolesHave::Primary(member.clone())));
+            start.has_rejoined.extend(has_its_data(situation, member));
         }
         for other in &situation.database.rows {
             if other.role == Known::Value(Role::Replica)
@@ -97,6 +98,24 @@ pub(in crate::planner) fn replace(
         draft.plan.may_create_pod = Some(member.clone());
     }
     Some(downtime.plan(draft, work))
+}
+
+/// The check that a primary has not started with a new database, if it keeps one on a PVC.
+fn has_its_data(situation: &Situation<'_>, name: &PodName) -> Option<Check> {
+    let member = situation.topology.member(name)?;
+    let pod = situation.pod(name)?;
+    if pod.claims.is_empty() || member.older_directory.is_some() {
+        return None;
+    }
+    // Another image may upgrade the data, which gives it another identifier.
+    let next = situation.server_template(name)?;
+    let has_image = |own: &ContainerSpec| own.name == next.name && own.image == next.image;
+    let system_id = member.system_id.clone();
+    let system_id = system_id.filter(|_| pod.containers.iter().any(has_image));
+    Some(Check::Member(
+        name.clone(),
+        MemberIs::WithItsData { system_id },
+    ))
 }
 
 /// The members without a pod for which [`is_behind_outdated_volumes`] is true.

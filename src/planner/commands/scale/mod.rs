@@ -2,5 +2,6 @@
 
 mod directories;
 pub(in crate::planner) mod down;
+pub(in crate::planner) mod kept;
 pub(in crate::planner) mod objections;
 pub(in crate::planner) mod up;

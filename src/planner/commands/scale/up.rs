@@ -4,21 +4,20 @@ use jiff::Timestamp;
 
 use super::directories;
 use super::down::{claim_deletion_note, delete_claim_step, remaining_claims_kept};
+use super::kept::{self, Fate, Orphans};
 use super::objections::scale_down_objections;
-use crate::analyze::facts::{OrphanedClaim, Rollout};
+use crate::analyze::facts::Rollout;
 use crate::analyze::{is_for_primary, is_primary_label, is_replica_label};
 use crate::engine::{Addition, AdditionRequest, FollowEmpty, OldVolume, Rebuild};
-use crate::model::{
-    Code, Known, Objection, ObjectionKind, Overrides, PodName, Role, Rule, Severity, Verdict,
-};
-use crate::phrase::{Text, list, text};
+use crate::model::{Code, Known, Objection, Overrides, PodName, Role, Rule, Verdict};
+use crate::phrase::{Text, text};
 use crate::plan::{
-    AppliedWhen, Check, Effect, Goal, HelperVolumes, MemberIs, ObjectRef, OnFailure, Phase, Plan,
-    RunId, SafeTo, SetHas, Step, Timeout, Undo, When,
+    AppliedWhen, Check, Effect, Goal, HelperVolumes, MemberIs, OnFailure, Phase, Plan, RunId,
+    SafeTo, SetHas, Step, Timeout, Undo, When,
 };
 use crate::planner::parts::members::member_server;
 use crate::planner::parts::rejoined::has_rejoined;
-use crate::planner::parts::{clients, gitops, helper};
+use crate::planner::parts::{clients, configuration, gitops, helper};
 use crate::planner::{Refusal, Situation};
 
 /// Timeout for a new member to start and to receive its data.
@@ -34,6 +33,8 @@ pub struct ScaleUp {
     pub to: u32,
     /// Whether to delete the orphaned PVCs of the added ordinals (`--delete-pvcs`).
     pub delete_pvcs: bool,
+    /// The members whose orphaned PVCs an earlier run has read, and could not accept.
+    pub rejected: Vec<PodName>,
     /// The overrides (`--allow`).
     pub overrides: Overrides,
     /// The timeout of each step, if set.
@@ -63,6 +64,9 @@ pub fn scale_up(
         Vec::new(),
     );
     let mut objections = check_cluster(situation);
+    if set.replicas > 0 {
+        objections.extend(check_plain_claim(situation));
+    }
     let rows = situation.remaining(set.replicas);
     let servers: Vec<_> = rows
         .filter_map(|row| member_server(situation, &row.pod).ok())
@@ -83,86 +87,45 @@ pub fn scale_up(
             plan.phases.push(Phase::of(clients.steps));
         }
     }
+    let mut inspections = Vec::new();
     for from in additions {
-        let ordinal = set.first_ordinal.saturating_add(from);
-        let pod = set.pod_name(ordinal);
-        let orphaned: Vec<_> = situation
-            .database
-            .orphaned_claims
-            .iter()
-            .filter(|orphan| orphan.ordinal == ordinal)
-            .collect();
-        let member = AdditionRequest {
-            container: situation.server_container().unwrap_or_default(),
-            workload: set,
-            name: pod.clone(),
-            added_before: from - set.replicas,
-            added_after: request.to - from - 1,
-            reuses_volume: !orphaned.is_empty() && !request.delete_pvcs,
-            servers: &servers,
-            launch_settings: &request.launch_settings,
+        let pod = set.pod_name(set.first_ordinal.saturating_add(from));
+        let ask_engine = |reuses_volume| {
+            let member = AdditionRequest {
+                container: situation.server_container().unwrap_or_default(),
+                workload: set,
+                name: pod.clone(),
+                added_before: from - set.replicas,
+                added_after: request.to - from - 1,
+                reuses_volume,
+                servers: &servers,
+                launch_settings: &request.launch_settings,
+            };
+            let addition =
+                situation.with_answers(|answers| situation.engine.addition(answers, &member));
+            (member, addition)
         };
-        let mut addition =
-            situation.with_answers(|answers| situation.engine.addition(answers, &member));
-        let rebuild = helper::plan_fill(situation, &pod, false);
-        let is_fillable = !addition.is_cloned_by_template && can_fill(situation, &rebuild);
-        let is_filled = is_fillable && !member.reuses_volume;
-        if is_filled {
-            fill(situation, &member, rebuild, &mut addition, &mut plan);
-        }
-        let mut found = addition.objections.clone();
-        let is_prepared = is_filled
-            || addition.is_known_to_join
-            || (member.reuses_volume
-                && addition.old_volume == OldVolume::CatchesUp
-                && !situation.topology.is_peer_cluster());
-        if let Some(mut objection) = check_template_role(situation, is_prepared) {
-            if is_fillable && check_template_role(situation, true).is_none() {
-                objection =
-                    objection.fix("pass --delete-pvcs: new volumes get the role of a replica");
-            }
-            found.push(objection);
-        }
-        if request.delete_pvcs {
+        let orphans = Orphans::of(situation, &pod);
+        let (fate, mut found) = orphans.decide(request, || ask_engine(true).1.old_volume);
+        let (member, mut addition) = ask_engine(fate == Fate::Reused);
+
+        found.splice(..0, prepare(situation, &member, &mut addition, &mut plan));
+        if fate == Fate::Deleted {
             found.extend(directories::check_deletion(situation, &pod));
         } else {
             found.extend(directories::check_addition(situation, &pod));
         }
-        found.extend(check_orphaned(
-            situation,
-            &member,
-            &orphaned,
-            &addition.old_volume,
-        ));
         found.retain(|objection| !objections.contains(objection));
         objections.extend(found);
-        plan.interim_notes.extend(orphaned.iter().map(|orphan| {
-            let reused = || {
-                text!(
-                    "{pod} starts on pvc/{} with its old data",
-                    orphan.claim.name
-                )
-            };
-            if member.reuses_volume {
-                reused()
-            } else {
-                claim_deletion_note(&orphan.claim, orphan.node.as_ref())
-            }
-        }));
-        if addition.after.is_empty()
-            && let Some(command) = addition.manual_command
-        {
-            plan.notes.push(text!(
-                "if {pod} does not join by itself, add it with `{command}`"
-            ));
+
+        add_notes(&mut plan, &orphans, fate, &addition);
+        if let Some(task) = &addition.inspection {
+            inspections.push(orphans.inspection(&member.container, task));
         }
-        if let Some(note) = addition.note.map(Text::from)
-            && !plan.notes.contains(&note)
-        {
-            plan.notes.push(note);
-        }
-        add_phases(&mut plan, situation, &member, &orphaned, addition);
+        add_phases(&mut plan, situation, &member, &orphans, fate, addition);
     }
+    // Before any change, so that a run which rejects a volume can be undone completely.
+    plan.phases.splice(..0, inspections);
 
     plan.accepted = request.overrides.accept(objections).map_err(|objections| {
         let operation = format!(
@@ -180,6 +143,82 @@ pub fn scale_up(
     plan.notes
         .extend(gitops::revert_notes(situation, request.to));
     Ok(plan.with_step_timeout(request.step_timeout))
+}
+
+/// Completes the engine's part of an addition, and returns the reasons against it.
+fn prepare(
+    situation: &Situation<'_>,
+    member: &AdditionRequest<'_>,
+    addition: &mut Addition,
+    plan: &mut Plan,
+) -> Vec<Objection> {
+    let rebuild = helper::plan_fill(situation, &member.name, false);
+    let settings = configuration::copy_to_new_pod(situation, &member.name, &rebuild);
+    let is_fillable = !addition.is_cloned_by_template && can_fill(situation, &rebuild);
+    let is_filled = is_fillable && !member.reuses_volume;
+    if is_filled {
+        fill(situation, member, rebuild, addition, plan);
+    }
+    let ready = has_started(situation, member);
+    addition
+        .after
+        .extend(helper::once([ready], Vec::from_iter(settings)));
+
+    let mut found = addition.objections.clone();
+    let is_prepared = is_filled
+        || addition.is_known_to_join
+        || (member.reuses_volume
+            && addition.old_volume == OldVolume::CatchesUp
+            && !situation.topology.is_peer_cluster());
+    if let Some(mut objection) = check_template_role(situation, is_prepared) {
+        if is_fillable && check_template_role(situation, true).is_none() {
+            objection = objection.fix("pass --delete-pvcs: new volumes get the role of a replica");
+        }
+        found.push(objection);
+    }
+    found
+}
+
+fn has_started(situation: &Situation<'_>, member: &AdditionRequest<'_>) -> Check {
+    Check::Set(SetHas::ReadyPods(
+        situation.workload.replicas + member.added_before + 1,
+    ))
+}
+
+fn add_notes(plan: &mut Plan, orphans: &Orphans<'_>, fate: Fate, addition: &Addition) {
+    let pod = orphans.member;
+    for orphan in &orphans.claims {
+        let name = &orphan.claim.name;
+        match fate {
+            Fate::Reused if addition.inspection.is_some() => plan.interim_notes.push(text!(
+                "{pod} starts on pvc/{name} if its old data can catch up; if not, a second plan \
+                 keeps that volume, and fills a new one"
+            )),
+            Fate::Reused => plan
+                .interim_notes
+                .push(text!("{pod} starts on pvc/{name} with its old data")),
+            Fate::Deleted => plan
+                .interim_notes
+                .push(claim_deletion_note(&orphan.claim, orphan.node.as_ref())),
+            Fate::SetAside | Fate::Absent => {}
+        }
+    }
+    if fate == Fate::SetAside {
+        plan.notes.push(orphans.set_aside_note());
+    }
+
+    if addition.after.is_empty()
+        && let Some(command) = addition.manual_command
+    {
+        plan.notes.push(text!(
+            "if {pod} does not join by itself, add it with `{command}`"
+        ));
+    }
+    if let Some(note) = addition.note.map(Text::from)
+        && !plan.notes.contains(&note)
+    {
+        plan.notes.push(note);
+    }
 }
 
 /// Whether a new member would become a replica, whatever the template does with empty volumes.
@@ -222,9 +261,7 @@ fn fill(
     let steps = clone.iter().flat_map(|clone| {
         helper::steps(&member.name, &container, HelperVolumes::First, None, clone)
     });
-    let ready = Check::Set(SetHas::ReadyPods(
-        situation.workload.replicas + member.added_before + 1,
-    ));
+    let ready = has_started(situation, member);
     addition
         .objections
         .retain(|objection| objection.rule != Rule::SelfJoin);
@@ -243,7 +280,8 @@ fn add_phases(
     plan: &mut Plan,
     situation: &Situation<'_>,
     member: &AdditionRequest<'_>,
-    orphaned: &[&OrphanedClaim],
+    orphans: &Orphans<'_>,
+    fate: Fate,
     addition: Addition,
 ) {
     let set = situation.workload;
@@ -263,39 +301,24 @@ fn add_phases(
     };
     let mut requires = safe(false);
     let mut steps = Vec::new();
-    if member.reuses_volume {
-        let claims = situation
-            .snapshot
-            .claims
-            .iter()
-            .filter(|claim| claim.meta.namespace == set.meta.namespace);
-        let own = claims.filter(|claim| {
-            orphaned
-                .iter()
-                .any(|orphan| orphan.claim.name == claim.name())
-        });
-        let claims: Vec<_> = own.map(|claim| ObjectRef::of(&claim.meta)).collect();
-        plan.claims.extend(claims.clone());
-        requires.push(Check::ClaimsKept(claims));
-    } else {
-        let requires = [
-            safe(true),
-            vec![remaining_claims_kept(situation, set.replicas)],
-        ]
-        .concat();
-        steps.extend(
-            orphaned
-                .iter()
-                .filter_map(|orphan| delete_claim_step(situation, &orphan.claim, requires.clone())),
-        );
+    let has_other_copy = [
+        safe(true),
+        vec![remaining_claims_kept(situation, set.replicas)],
+    ]
+    .concat();
+    match fate {
+        Fate::Absent => {}
+        Fate::Reused => {
+            plan.claims.extend(orphans.references());
+            requires.push(Check::ClaimsKept(orphans.references()));
+        }
+        Fate::Deleted => steps.extend(orphans.claims.iter().filter_map(|orphan| {
+            delete_claim_step(situation, &orphan.claim, has_other_copy.clone())
+        })),
+        Fate::SetAside => steps.push(orphans.set_aside(has_other_copy)),
     }
 
-    let inspection = addition
-        .inspection
-        .iter()
-        .flat_map(|task| helper::steps(pod, &member.container, HelperVolumes::First, None, task));
-    let preparation = addition.before.into_iter().chain(inspection);
-    steps.extend(preparation.map(|step| Step {
+    steps.extend(addition.before.into_iter().map(|step| Step {
         requires: requires.clone(),
         ..step
     }));
@@ -459,112 +482,28 @@ fn check_template_role(situation: &Situation<'_>, is_prepared: bool) -> Option<O
     Some(objection.fix(hint).under(Rule::SelfJoin))
 }
 
-/// The reasons not to reuse or to delete the orphaned PVCs of a new member.
-fn check_orphaned(
-    situation: &Situation<'_>,
-    member: &AdditionRequest<'_>,
-    orphaned: &[&OrphanedClaim],
-    old_volume: &OldVolume,
-) -> Option<Objection> {
-    let pod = &member.name;
-    if let Some(busy) = orphaned
-        .iter()
-        .find(|orphan| orphan.used_by.is_some() || orphan.claim.phase == "Terminating")
-    {
-        let state = busy
-            .used_by
-            .as_ref()
-            .map_or("terminating".to_owned(), |user| {
-                format!("used by pod/{user}")
-            });
-        let reason = format!("pvc/{} is {state}", busy.claim.name);
-        return Some(
-            Rule::Claim
-                .transient(reason)
-                .requirement("an orphaned PVC must be unused"),
-        );
+/// Refuses a second server on the PVC of an only member: all pods of a template get the same one.
+fn check_plain_claim(situation: &Situation<'_>) -> Option<Objection> {
+    let set = situation.workload;
+    if !set.claim_templates.is_empty() {
+        return None;
     }
-
-    if !member.reuses_volume {
-        if !orphaned.is_empty()
-            && let Some(objection) = check_deletion(situation, pod)
-        {
-            return Some(objection);
-        }
-        let older = orphaned
-            .iter()
-            .find(|orphan| situation.predates_members(&orphan.claim.name))?;
-        let reason = super::objections::older_claim(&older.claim.name);
-        let rule = format!("the PVCs of {pod} are deleted only if the other members have all data");
-        return Some(Rule::Diverged.unknown(reason).requirement(rule));
-    }
-
-    let names: Vec<String> = orphaned
-        .iter()
-        .map(|orphan| format!("pvc/{}", orphan.claim.name))
-        .collect();
-    let refuse = |kind, why: &str| {
-        let reason = format!(
-            "{pod} would start with the old data on {}: {why}",
-            list(&names)
-        );
-        Rule::StaleVolume
-            .objection(kind, reason)
-            .fix("pass --delete-pvcs to delete that data and give it new volumes")
+    let first = set.pod_name(set.first_ordinal);
+    let server = situation.server_template(&first)?;
+    let is_shared = |(volume, _): &(&str, String)| {
+        server.mounts.iter().any(|(name, path)| {
+            let sub_path = server.sub_paths.get(path);
+            name == volume && !sub_path.is_some_and(|sub_path| sub_path.contains("$("))
+        })
     };
-    if situation.is_fenced(pod) {
-        return Some(refuse(
-            ObjectionKind::Permanent,
-            "it is a fenced former primary, which cannot start",
-        ));
-    }
-
-    let bound = orphaned
-        .iter()
-        .filter(|orphan| orphan.claim.phase == "Bound")
-        .count();
-    let why = match old_volume {
-        OldVolume::Stale(why) => return Some(refuse(ObjectionKind::Permanent, why)),
-        OldVolume::Unknown(why) => why,
-        OldVolume::CatchesUp if bound < situation.workload.claim_templates.len() => {
-            "some of its PVCs are missing or not bound, so it may start empty"
-        }
-        OldVolume::CatchesUp if clients::no_writes_routed(situation, pod) != Verdict::Passes => {
-            "a Service for writes may select it, so it may have been a primary"
-        }
-        OldVolume::CatchesUp => return None,
-    };
-    Some(refuse(ObjectionKind::Unknown, why).under(Rule::SelfJoin))
-}
-
-/// Refuses to delete orphaned PVCs that may have the only copy of some data: `kubectl scale` may
-/// have removed their pod.
-fn check_deletion(situation: &Situation<'_>, pod: &PodName) -> Option<Objection> {
-    let critical = situation
-        .database
-        .findings
-        .iter()
-        .find(|finding| finding.severity == Severity::Critical);
-    let why = match (critical, &situation.topology.members_without_pod) {
-        (Some(finding), _) => finding.message(),
-        _ if situation.topology.primaries().count() == 1
-            && situation.engine.copies.are_full
-            && !situation.is_sharded() =>
-        {
-            match clients::no_writes_routed(situation, pod) {
-                Verdict::Passes => return None,
-                Verdict::Fails(objection) if objection.is_unknown() => objection.reason,
-                Verdict::Fails(_) => {
-                    format!("a Service for writes selects {pod}")
-                }
-            }
-        }
-        (None, Known::Value(members)) if members.is_empty() => return None,
-        (None, Known::Value(members)) => format!("the cluster still lists {}", list(members)),
-        (None, Known::Unknown(why)) => format!("the members of the cluster are unknown ({why})"),
-    };
-    let rule = format!("the PVCs of {pod} are deleted only if the other members have all data");
-    Some(Rule::CopyKept.unknown(why).requirement(rule))
+    let (_, claim) = set.claims_of(&first).into_iter().find(is_shared)?;
+    let objection = Rule::InUse
+        .permanent(format!("a new pod would use pvc/{claim} of {first} too"))
+        .requirement("each server needs a volume of its own");
+    Some(objection.fix(
+        "use a volumeClaimTemplate; only if the application is made to share these files, use \
+         `kubectl scale`",
+    ))
 }
 
 /// Runs the safety checks of an addition again.
@@ -577,7 +516,7 @@ pub(in crate::planner) fn recheck(
 ) -> Vec<Objection> {
     let mut found = plan.overrides().remaining(check_cluster(situation));
     if deletes_pvcs {
-        found.extend(check_deletion(situation, pod));
+        found.extend(kept::check_other_copy(situation, pod));
     }
     if situation.workload.status.update_revision != revision {
         let rule = "a new pod must have the template for which the plan was made";

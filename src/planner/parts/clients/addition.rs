@@ -3,7 +3,7 @@
 
 use super::{ClientRouting, REQUEST_TIMEOUT, governing};
 use crate::analyze::POD_NAME_LABEL;
-use crate::analyze::facts::route::{future_pod, is_named_for_reads, is_without_writers};
+use crate::analyze::facts::route::{future_pod, is_without_writers};
 use crate::model::{Change, Command, Known, PodName, Rule, Service, WRITES_ANNOTATION};
 use crate::phrase::{Text, text};
 use crate::plan::{Effect, ObjectRef, Step, Undo};
@@ -37,11 +37,8 @@ pub(crate) fn keep_with_primary(situation: &Situation<'_>, added: &PodName) -> C
     };
 
     let labels = future_pod(situation.workload, added).meta.labels;
-    let would_split = |service: &&Service| {
-        service.selects_labels(&labels)
-            && !is_named_for_reads(service)
-            && !is_without_writers(service)
-    };
+    let would_split =
+        |service: &&Service| service.selects_labels(&labels) && !is_without_writers(service);
     for service in route.exclusive.iter().copied().filter(would_split) {
         let service_name = &service.meta.name;
         // Clients of an only member have had no reason to use the name of its pod. Its replica

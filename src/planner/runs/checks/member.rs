@@ -32,6 +32,7 @@ pub(super) fn describe(member: &PodName, is: &MemberIs) -> String {
         MemberIs::Committing => format!("{member} has the replicas that its writes need"),
         MemberIs::ConfiguredLike { other, .. } => format!("{member} is configured like {other}"),
         MemberIs::ConfiguredWith(_) => format!("{member} has its earlier configuration"),
+        MemberIs::WithItsData { .. } => format!("{member} has its earlier data"),
         MemberIs::WithoutClients => format!("{member} has no clients, or does not respond"),
     }
 }
@@ -73,6 +74,7 @@ pub(super) fn reads(is: &MemberIs) -> RequiredReads {
         | MemberIs::InSync
         | MemberIs::Rejoined
         | MemberIs::Committing
+        | MemberIs::WithItsData { .. }
         | MemberIs::WithoutClients => RequiredReads {
             members: true,
             ..pods
@@ -135,8 +137,28 @@ pub(super) fn judge(situation: &Situation<'_>, member: &PodName, is: &MemberIs) 
             configuration::judge_like(situation, member, other, except)
         }
         MemberIs::ConfiguredWith(entries) => configuration::judge_with(situation, member, entries),
+        MemberIs::WithItsData { system_id } => has_its_data(situation, member, system_id.as_ref()),
         MemberIs::WithoutClients => has_no_clients(situation, member),
     }
+}
+
+fn has_its_data(situation: &Situation<'_>, name: &PodName, planned: Option<&String>) -> Verdict {
+    let Some(member) = situation.topology.member(name) else {
+        return Verdict::Passes;
+    };
+    let created = situation.pod(name).and_then(|pod| pod.meta.created);
+    let present = member.system_id.as_ref();
+    let evidence = match &member.older_directory {
+        Some(older) if Some(older.replaced) >= created => format!("its data is in {}", older.path),
+        _ if planned.zip(present).is_some_and(|(old, new)| old != new) => {
+            "it has another system identifier".to_owned()
+        }
+        Some(_) | None => return Verdict::Passes,
+    };
+    Verdict::broken(format!(
+        "{name} has STARTED EMPTY ({evidence}); return to its earlier settings, as with `rollout \
+         --to-revision`"
+    ))
 }
 
 fn is_evicted(situation: &Situation<'_>, name: &PodName, node: &NodeName) -> Verdict {

@@ -165,6 +165,7 @@ impl World {
             Effect::Rebind(_) | Effect::Adopt(_) | Effect::Poolers { .. } => {
                 unreachable!("only the live tests exchange volumes, and have poolers")
             }
+            Effect::SetAside { .. } => unreachable!("only the scenes have orphaned PVCs"),
             Effect::EarlyRoute { .. } => unreachable!("only the scenes have slow probes"),
             Effect::Debug { .. } => unreachable!("only the scenes have a shell"),
             Effect::FreezeRollout { .. }
