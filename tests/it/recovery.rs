@@ -446,6 +446,8 @@ const NOT_SIMULATED: [&str; 10] = [
     // `tests/scenes/debug.rs` has a fault at each write.
     "Debug",
     "Adopt",
+    // `tests/scenes/kept_volumes.rs` kills it at each write.
+    "SetAside",
     // Its servers keep no data on volumes: `tests/live/exchange.rs` kills the exchange at each
     // step.
     "Rebind",

@@ -60,7 +60,12 @@ impl Shape {
     fn lines(&self) -> BTreeSet<String> {
         let mut lines = paths::of(&self.schema);
         for (name, types) in &self.operations {
-            lines.insert(format!("operation {name} {types}"));
+            let (fixed, repeated) = types.split_once("] [").unwrap();
+            lines.insert(format!("operation {name} takes {fixed}]"));
+            // A stored plan without such arguments stays valid when an operation gets them.
+            if repeated != "]" {
+                lines.insert(format!("operation {name} repeats [{repeated}"));
+            }
         }
         lines
     }
