@@ -123,6 +123,10 @@ pub(super) fn with_unreadable_hint(
     if !stored.is_unfinished() {
         return failure;
     }
+    // Without its journal, nothing would warn of the temporary settings that a run has left.
+    if stored.newer_format().is_some() {
+        return failure.hint("upgrade the plugin, or ask a colleague who has that version");
+    }
     let deletion = match stored.location {
         JournalLocation::Cluster => {
             let name = journals.configmap_name_of(stored);
@@ -132,20 +136,12 @@ pub(super) fn with_unreadable_hint(
                 kubectl("delete configmap {} -n {}", &[&name, &namespace])
             )
         }
-        JournalLocation::Local => text!(
-            "delete {}.local.jsonl below ~/.local/state/kubectl-stateful",
-            stored.id
-        ),
+        JournalLocation::Local => match stored.local_file() {
+            Some(file) => text!("delete {}", file.display().to_string()),
+            None => return failure,
+        },
     };
-    if stored.newer_format().is_none() {
-        return failure.hint(text!("abandon it, and keep its changes: {}", deletion));
-    }
-    failure
-        .hint("resume or undo it with that version")
-        .hint(text!(
-            "or, as a last resort, give up its way back, and keep its changes: {}",
-            deletion
-        ))
+    failure.hint(text!("abandon it, and keep its changes: {}", deletion))
 }
 
 /// Adds the commands that end an unfinished run.

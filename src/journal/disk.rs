@@ -123,6 +123,10 @@ pub(super) fn open(run: &Run, location: JournalLocation) -> Result<File, Journal
     Ok(file)
 }
 
+pub(super) fn local_file(workload: &WorkloadRef, id: &str) -> Result<PathBuf, JournalError> {
+    Ok(directory(workload)?.join(format!("{id}{LOCAL_EXTENSION}")))
+}
+
 fn cover_path(workload: &WorkloadRef, id: &str) -> Result<PathBuf, JournalError> {
     Ok(directory(workload)?.join(format!("{id}{COVER_EXTENSION}")))
 }

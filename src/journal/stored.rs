@@ -1,6 +1,7 @@
 //! Reads the stored runs of StatefulSets.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 
 use k8s_openapi::api::core::v1::ConfigMap;
 
@@ -48,6 +49,11 @@ impl StoredRun {
             Err(Unreadable::Newer(newer)) => newer.outcome == Outcome::Open,
             Err(Unreadable::Broken(_) | Unreadable::Invalid(_)) => true,
         }
+    }
+
+    /// The file that it has if it is local.
+    pub fn local_file(&self) -> Option<PathBuf> {
+        disk::local_file(&self.workload, &self.id).ok()
     }
 
     /// Set if a later version has written it.

@@ -299,7 +299,9 @@ fn of_other_version(
     match ending {
         Ending::Newer { version } => {
             let program = newer_program(Some(version));
-            unfinished.why(format!("{blocked} it is ended with {program}"))
+            unfinished
+                .why(format!("{blocked} it is ended"))
+                .option(format!("resume or undo it with {program}"), None)
         }
         Ending::Older {
             commit,
@@ -314,7 +316,7 @@ fn of_other_version(
                  changes still in effect: {changes}"
             ))
             .option(
-                "without that build, end the run, and keep its changes",
+                format!("without the build of commit {commit}, end the run, and keep its changes"),
                 context.plugin(Request::Abandon(context.workload.name())),
             ),
     }

@@ -47,7 +47,10 @@ impl Change<'_> {
             run.plan.id, run.plan.goal
         ));
         if !run.is_unfinished() {
-            return Err(failure);
+            let commit = run.plan.former_build().unwrap_or_default();
+            return Err(failure.hint(format!(
+                "only kubectl-stateful as built from commit {commit} can undo it"
+            )));
         }
         let snapshot = self.read_objects(&run.plan).await;
         let state = InEffect::of(run, snapshot.as_ref());
@@ -615,16 +618,6 @@ impl Change<'_> {
                 journals.location,
             ));
         }
-        if !self.applies_changes() {
-            return Ok(());
-        }
-
-        self.consent(&run.plan, "abandon the remaining steps")?;
-        close(run, JournalEvent::Abandoned, journals).await?;
-        self.context.conclude(&format!(
-            "run {} is abandoned: its remaining steps will not run",
-            run.plan.id
-        ));
 
         if run.plan.is_undo() {
             for (index, step) in run.plan.steps().enumerate() {
@@ -637,6 +630,16 @@ impl Change<'_> {
                 ui.status(&format!("  still in effect: {change}"));
             }
         }
+        if !self.applies_changes() {
+            return Ok(());
+        }
+
+        self.consent(&run.plan, "abandon the remaining steps")?;
+        close(run, JournalEvent::Abandoned, journals).await?;
+        self.context.conclude(&format!(
+            "run {} is abandoned: its remaining steps will not run",
+            run.plan.id
+        ));
 
         let found = journals
             .runs()

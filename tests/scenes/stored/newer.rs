@@ -124,14 +124,11 @@ fn an_open_run_blocks_and_every_screen_names_the_version_that_can_end_it() {
         ] {
             let output = run(&scene, command).expect_exit(code);
             assert!(output.contains(NEEDED), "{command}: {output:?}");
-            assert!(
-                !output.contains("kubectl stateful"),
-                "{command}: {output:?}"
-            );
+            assert!(!output.contains("`kubectl"), "{command}: {output:?}");
         }
         let status = scene.run(&["status", "db", "--check"]).expect_exit(8);
         assert!(
-            status.contains(NEEDED) && !status.contains("stateful resume"),
+            status.contains(NEEDED) && !status.contains("kubectl stateful"),
             "{status:?}"
         );
         assert_eq!(scene.changes(), changes);
@@ -140,17 +137,29 @@ fn an_open_run_blocks_and_every_screen_names_the_version_that_can_end_it() {
 
 #[test]
 #[ignore = "needs kubectl"]
-fn the_last_resort_ends_a_run_of_a_later_version() {
-    let scene = one_local_volume();
-    stop_scale_down(&scene, "cluster");
-    make_newer(&scene, 1);
-    let blocked = run(&scene, "cleanup db").expect_exit(6);
-    let mut commands = blocked.stderr.split('`');
-    let deletion = commands.find(|part| part.starts_with("kubectl delete"));
-    scene
-        .shell(&format!("{} --wait=false", deletion.unwrap()))
-        .expect_exit(0);
-    run(&scene, "cleanup db").expect_exit(0);
+fn the_printed_deletion_ends_a_run_whose_journal_is_damaged() {
+    for journal in LOCATIONS {
+        let scene = one_local_volume();
+        stop_scale_down(&scene, journal);
+        for name in scene.names("configmaps") {
+            scene.patch(
+                &format!("configmaps/{name}"),
+                json!({"data": {"plan": "{"}}),
+            );
+        }
+        for name in Recording::of(&scene).files.keys() {
+            scene.file(name, "{\n");
+        }
+
+        let blocked = run(&scene, "cleanup db").expect_exit(6);
+        let (_, deletion) = blocked.stderr.split_once("keep its changes: ").unwrap();
+        let deletion = match deletion.trim().strip_prefix("delete ") {
+            Some(file) => format!("rm {file}"),
+            None => format!("{} --wait=false", deletion.trim().trim_matches('`')),
+        };
+        scene.shell(&deletion).expect_exit(0);
+        run(&scene, "cleanup db").expect_exit(0);
+    }
 }
 
 #[test]
