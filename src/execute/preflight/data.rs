@@ -85,8 +85,10 @@ fn check_unused(objects: &Objects, plan: &Plan, claim: &str) -> Vec<Objection> {
         let is_removed = removes_members && pod.is_owned_by(&plan.workload.uid);
         if pod.may_mount(claim) && !is_removed && pod.label(HELPER_LABEL).is_none() {
             let reason = format!("pod/{} also uses pvc/{claim}", pod.name());
-            let objection = Rule::InUse.permanent(reason);
-            found.push(objection.requirement("a PVC is deleted only if no other pod uses it"));
+            let objection = Rule::InUse
+                .permanent(reason)
+                .requirement("a PVC is deleted only if no other pod uses it");
+            found.push(objection.fix("keep the PVC, or wait until that pod has ended"));
         }
     }
     found
