@@ -1,9 +1,11 @@
 //! Reads the usage of volumes from the kubelets.
 
+use std::collections::BTreeMap;
+
 use serde::Deserialize;
 
 use super::{Cluster, ClusterError, JSON};
-use crate::model::{NodeName, VolumeUsage};
+use crate::model::{Files, FilesKind, NodeName, Uid, VolumeUsage};
 
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
@@ -23,11 +25,13 @@ struct PodStats {
 struct Reference {
     name: String,
     namespace: String,
+    uid: String,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct VolumeStats {
+    name: String,
     time: Option<jiff::Timestamp>,
     pvc_ref: Option<Reference>,
     used_bytes: Option<u64>,
@@ -43,6 +47,24 @@ impl Cluster {
         &self,
         node: &NodeName,
     ) -> Result<Vec<VolumeUsage>, ClusterError> {
+        let summary = self.summary(node).await?;
+        Ok(summary.pods.into_iter().flat_map(usage_of).collect())
+    }
+
+    /// Reads what the volumes of each pod on a node hold, by their names in the pod.
+    pub(crate) async fn volume_files(
+        &self,
+        node: &NodeName,
+    ) -> Result<Vec<(Uid, BTreeMap<String, Files>)>, ClusterError> {
+        let of_pod = |pod: PodStats| {
+            let volumes = pod.volume.into_iter().filter_map(files_of);
+            (pod.pod_ref.uid.into(), volumes.collect())
+        };
+        let summary = self.summary(node).await?;
+        Ok(summary.pods.into_iter().map(of_pod).collect())
+    }
+
+    async fn summary(&self, node: &NodeName) -> Result<Summary, ClusterError> {
         let path = format!("/api/v1/nodes/{node}/proxy/stats/summary");
         // No retry: an unreachable kubelet rarely comes back within a second.
         let summary = self
@@ -55,11 +77,22 @@ impl Cluster {
                 ClusterError::kubelet_unreachable(message, node.as_str()).unwrap_or(error)
             })?;
         // The summary has many statistics of each container, which are skipped.
-        let summary: Summary = serde_json::from_slice(&summary).map_err(|error| {
+        serde_json::from_slice(&summary).map_err(|error| {
             ClusterError::Malformed(format!("invalid summary of the kubelet on {node}: {error}"))
-        })?;
-        Ok(summary.pods.into_iter().flat_map(usage_of).collect())
+        })
     }
+}
+
+/// The directory of an empty volume has an inode, and on most file systems a size.
+fn files_of(stats: VolumeStats) -> Option<(String, Files)> {
+    let bytes = stats.used_bytes?;
+    let kind = if bytes == 0 || stats.inodes_used == Some(1) {
+        FilesKind::None
+    } else {
+        FilesKind::Written
+    };
+    let bytes = Some(bytes);
+    Some((stats.name, Files { kind, bytes }))
 }
 
 /// Converts the statistics of a pod. If the kubelet omits a number, the usage of that volume is

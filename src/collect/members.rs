@@ -24,10 +24,10 @@ use crate::model::{
 };
 
 /// How many kubelets are queried concurrently.
-const MAX_CONCURRENT_KUBELETS: usize = 16;
+pub(super) const MAX_CONCURRENT_KUBELETS: usize = 16;
 
 /// The timeout of a kubelet for the usage of its volumes.
-const KUBELET_TIMEOUT: Duration = Duration::from_secs(5);
+pub(super) const KUBELET_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How often the progress line is updated.
 const TICK: Duration = Duration::from_secs(1);

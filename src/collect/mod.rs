@@ -14,6 +14,7 @@ mod poolers;
 mod probes;
 mod recipients;
 mod shared_passwords;
+mod surveys;
 
 use std::collections::{BTreeSet, HashSet};
 use std::time::Duration;
@@ -48,6 +49,7 @@ pub(crate) use permissions::is_allowed;
 pub use permissions::review_volume_access;
 pub(crate) use probes::SHORT_PROBE_TIMEOUT;
 pub(crate) use recipients::read_recipients;
+pub use surveys::survey_members;
 
 /// The label of all pods of StatefulSets, and of few others: it lets the server filter them.
 const POD_LABEL: &str = "statefulset.kubernetes.io/pod-name";

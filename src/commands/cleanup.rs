@@ -110,6 +110,7 @@ async fn clean(
     let change = args.change.begin(context, cluster, probe_timeout);
     let input = PlanInput {
         attachments: true,
+        surveys: false,
         ..args.engine.plan_input(&name)
     };
     let criteria = args.engine.criteria(DEFAULT_MAX_LAG_BYTES);

@@ -554,6 +554,7 @@ impl DrainCommand<'_> {
         }
         for plan in &mut plans {
             plan.accepted.extend_from_slice(&clearance.accepted);
+            plan.settle_account(&[]);
         }
         Ok(plans)
     }
@@ -959,8 +960,10 @@ impl Runs for Confirmed<'_> {
 
             // The executor repeats the preflight, whose overrides only the shown plan has.
             let mut accepted = shown.accepted;
-            accepted.retain(|shown| matches!(shown.rule, Rule::NextPod | Rule::Room));
+            accepted
+                .retain(|shown| matches!(shown.rule, Rule::NextPod | Rule::Room | Rule::Ephemeral));
             plan.accepted.extend(accepted);
+            plan.settle_account(&[]);
         }
 
         let part_of = Some(Sequence::Drain(self.command.settings.clone()));

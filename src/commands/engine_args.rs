@@ -39,6 +39,7 @@ impl EngineArgs {
             container,
             attachments: false,
             usage: true,
+            surveys: true,
         }
     }
 

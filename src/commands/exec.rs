@@ -60,6 +60,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     }
     let input = PlanInput {
         usage: false,
+        surveys: false,
         ..args.engine.plan_input(&name)
     };
     let criteria = args.engine.criteria(DEFAULT_MAX_LAG_BYTES);

@@ -12,7 +12,7 @@ use crate::analyze::{Criteria, group_by_objects};
 use crate::cluster::{Cluster, ClusterError, Scope};
 use crate::collect::{
     Collected, Keep, Probing, ReadRequest, SHORT_PROBE_TIMEOUT, forget_timeouts, probe_members,
-    read_cluster, read_part, read_statefulsets,
+    read_cluster, read_part, read_statefulsets, survey_members,
 };
 use crate::engine::Places;
 use crate::execute::PROBE_TIMEOUT;
@@ -71,6 +71,9 @@ pub(super) struct PlanInput {
     pub(super) attachments: bool,
     /// Whether the kubelets are queried for the usage of volumes.
     pub(super) usage: bool,
+    /// Whether the files of the members are looked at. A plan that ends a pod needs that, unless
+    /// writes wait for it.
+    pub(super) surveys: bool,
 }
 
 impl PlanInput {
@@ -83,6 +86,7 @@ impl PlanInput {
             container: plan.container.clone(),
             attachments: false,
             usage: true,
+            surveys: true,
         }
     }
 
@@ -145,6 +149,10 @@ impl PlanInput {
                 collected => collected?,
             };
         probe_members(cluster, &request, &mut collected, &report_progress).await;
+        if self.surveys {
+            progress.set("looking at the files of the members");
+            Box::pin(survey_members(cluster, &request, &mut collected.snapshot)).await;
+        }
         drop(progress);
         if let Some(skipped) = collected.snapshot.skipped.first() {
             return Err(Failure::refused(skipped.to_string()));

@@ -112,6 +112,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     let mut change = args.plan.change(context, &cluster);
     let input = PlanInput {
         attachments: args.failover,
+        surveys: !args.failover,
         ..args.plan.engine.plan_input(&name)
     };
 

@@ -35,6 +35,7 @@ mod restart;
 pub(crate) mod script;
 pub(crate) mod sections;
 pub(crate) mod shortage;
+pub(crate) mod survey;
 mod transfer;
 pub(crate) mod unserved;
 pub(crate) mod upgrade;

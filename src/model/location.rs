@@ -4,8 +4,8 @@
 //! `pathPattern`. A new PVC of that name then gets the same directory, even if another PV uses it.
 //! <https://github.com/rancher/local-path-provisioner#storage-classes>
 
-use super::Volume;
 use super::storage::{COPY_PREFIX, copied_claim};
+use super::{Objection, Rule, Volume};
 
 impl Volume {
     /// Whether another PV refers to the same directory or disk.
@@ -20,6 +20,20 @@ impl Volume {
             && self.location == other.location
             && self.driver() == other.driver()
             && self.node_terms == other.node_terms
+    }
+
+    /// Objects to a deletion that erases its files, if one of the `kept` PVs has them too.
+    pub fn check_erasable<'v>(
+        &self,
+        deleted: &str,
+        kept: impl IntoIterator<Item = &'v Self>,
+    ) -> Option<Objection> {
+        let mut kept = kept.into_iter();
+        let other = kept.find(|other| self.shares_location_with(other))?;
+        Some(Rule::SharedLocation.permanent(format!(
+            "deleting {deleted} would erase pv/{} too: both are at {}",
+            other.meta.name, other.location
+        )))
     }
 
     /// Whether its provisioner would give its location to a new PVC of this name, in the namespace

@@ -20,6 +20,7 @@ mod objection;
 mod obstacle;
 mod part;
 mod pause;
+mod places;
 mod pod;
 mod quantity;
 mod recipient;
@@ -69,6 +70,9 @@ pub use objection::{Accepted, Measure, Objection, ObjectionKind, Overrides, Verd
 pub use obstacle::Obstacle;
 pub use part::{CopyState, Needs, Part, PartCopy, Shortage};
 pub use pause::{WayOut, WritePause, Writes};
+pub use places::{
+    DataPlace, Files, FilesKind, PlaceContent, PlaceKind, SCRATCH_ANNOTATION, Survey,
+};
 pub use pod::{
     ContainerLog, ContainerState, DEFAULT_CONTAINER, End, FENCE_FINALIZER, HELPER_LABEL,
     HOLD_FINALIZER, Phase, Pod, REVISION_LABEL, helper_pod_name, is_at, is_terminal_phase,

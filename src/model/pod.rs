@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::workload::ContainerSpec;
+use super::workload::{ContainerSpec, EphemeralVolume};
 use super::{ClaimName, Condition, ContainerName, Meta, Namespace, NodeName, PodName, Uid};
 use crate::phrase::Quote;
 
@@ -61,6 +61,8 @@ pub struct Pod {
     pub container_states: Vec<ContainerState>,
     /// Its PVCs: the volume's name in the pod, and the PVC.
     pub claims: Vec<(String, ClaimName)>,
+    /// Its volumes whose data a new pod may not get.
+    pub ephemeral_volumes: Vec<EphemeralVolume>,
     /// The grace period in seconds, once its deletion was requested.
     pub deletion_grace_seconds: Option<i64>,
     /// Its IP address.
@@ -75,6 +77,15 @@ impl Pod {
     /// The pod's name.
     pub fn name(&self) -> PodName {
         PodName(self.meta.name.clone())
+    }
+
+    pub fn ephemeral_volume(&self, name: &str) -> Option<&EphemeralVolume> {
+        self.ephemeral_volumes.iter().find(|one| one.name == name)
+    }
+
+    /// Whether its volume of this name is a PVC.
+    pub fn has_claim_volume(&self, name: &str) -> bool {
+        self.claims.iter().any(|(volume, _)| volume == name)
     }
 
     /// Whether all its containers have stopped for good.

@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 use super::{
     Attachment, Autoscaler, Claim, ContainerLog, ContainerName, CsiNode, Deployment, Endpoint,
     Event, Heartbeat, Known, LastChange, Meta, Namespace, NetworkPolicy, Node, Obstacle, Oversized,
-    Pdb, Pod, PodName, Service, StorageClass, StrandedPod, Uid, Volume, VolumeUsage, Workload,
-    WritePause,
+    Pdb, Pod, PodName, Service, StorageClass, StrandedPod, Survey, Uid, Volume, VolumeUsage,
+    Workload, WritePause,
 };
 
 /// All data that was read at one moment.
@@ -64,6 +64,8 @@ pub struct Snapshot {
     pub usage: Vec<VolumeUsage>,
     /// The output of the engines' probes.
     pub probes: Vec<ProbeOutput>,
+    /// The files of the members; read only for a plan.
+    pub surveys: Vec<Survey>,
     /// Runs of this program that did not end; `None` if the journals were not read.
     pub runs: Option<Vec<UnfinishedRun>>,
     /// The namespaces whose runs are missing in `runs`.
@@ -398,6 +400,7 @@ impl Snapshot {
             last_changes,
             usage,
             probes,
+            surveys,
             runs,
             unread_journals,
             last_promoted,
@@ -429,6 +432,7 @@ impl Snapshot {
         self.last_changes.extend(last_changes);
         self.usage.extend(usage);
         self.probes.extend(probes);
+        self.surveys.extend(surveys);
         self.runs = self.runs.take().or(runs);
         self.unread_journals.extend(unread_journals);
         self.last_promoted.extend(last_promoted);

@@ -434,6 +434,8 @@ pub struct ContainerSpec {
     pub argument_count: usize,
     /// Its volume mounts: volume name and path.
     pub mounts: Vec<(String, String)>,
+    /// The paths of those that are read-only.
+    pub read_only_paths: Vec<String>,
     /// The mount paths that show only a part of their volume, each with its `subPath` or
     /// `subPathExpr`.
     pub sub_paths: BTreeMap<String, String>,
@@ -471,6 +473,17 @@ pub struct ContainerSpec {
 }
 
 impl ContainerSpec {
+    pub fn writable_mounts(&self) -> impl Iterator<Item = &(String, String)> {
+        let mounts = self.mounts.iter();
+        mounts.filter(|(_, path)| !self.read_only_paths.contains(path))
+    }
+
+    /// Whether it mounts a volume, but nowhere for writing.
+    pub fn only_reads(&self, volume: &str) -> bool {
+        self.mounts.iter().any(|(name, _)| name == volume)
+            && !self.writable_mounts().any(|(name, _)| name == volume)
+    }
+
     /// The last part of the image's repository, without registry, tag and digest.
     pub fn image_base(&self) -> &str {
         image_base(&self.image)
@@ -516,11 +529,13 @@ pub struct EphemeralVolume {
     pub kind: EphemeralKind,
 }
 
-/// Types of volumes that are not backed by a PVC.
+/// Types of volumes that are not backed by a lasting PVC.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EphemeralKind {
     /// Deleted with the pod.
     EmptyDir,
+    /// A generic ephemeral volume: its PVC is deleted with the pod.
+    Claim,
     /// A directory on the node.
     HostPath,
 }

@@ -16,6 +16,8 @@ use super::{CommandLine, Flags};
 pub struct Text {
     /// Prose is never empty and never follows prose, so equal texts have equal pieces.
     pieces: Vec<Piece>,
+    /// See [`Self::essential`].
+    is_essential: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -56,6 +58,19 @@ impl Text {
         self.render(&Flags::NONE)
     }
 
+    /// Marks a note as a consequence for data, capacity or quorum: no screen leaves it out.
+    #[must_use]
+    pub fn essential(self) -> Self {
+        Self {
+            is_essential: true,
+            ..self
+        }
+    }
+
+    pub fn is_essential(&self) -> bool {
+        self.is_essential
+    }
+
     pub fn is_empty(&self) -> bool {
         self.pieces.is_empty()
     }
@@ -94,7 +109,10 @@ impl Text {
                 Piece::Command(command) => command.replace(from, to),
             }
         }
-        Self::of(pieces)
+        Self {
+            is_essential: self.is_essential,
+            ..Self::of(pieces)
+        }
     }
 
     /// Masks the passwords in the prose. The words of a command are checked when it is made.
@@ -137,6 +155,7 @@ impl From<String> for Text {
         }
         Self {
             pieces: vec![Piece::Prose(prose)],
+            is_essential: false,
         }
     }
 }
@@ -170,18 +189,25 @@ impl ToText for CommandLine {
     }
 }
 
-/// A serialized text: a plain string, unless it has a command and is written to a journal.
+/// A serialized text: a plain string, unless it has a command or a mark, and is written to a
+/// journal.
 #[derive(Serialize, Deserialize)]
 #[serde(untagged)]
 enum Stored {
     Prose(String),
     Pieces(Vec<Piece>),
+    Marked { essential: Vec<Piece> },
 }
 
 impl From<Text> for Stored {
     fn from(text: Text) -> Self {
         if let Some(flags) = Flags::of_document() {
             return Self::Prose(text.render(&flags));
+        }
+        if text.is_essential {
+            return Self::Marked {
+                essential: text.pieces,
+            };
         }
         match text.pieces[..] {
             [] | [Piece::Prose(_)] => Self::Prose(text.without_flags()),
@@ -195,6 +221,7 @@ impl From<Stored> for Text {
         match stored {
             Stored::Prose(prose) => prose.into(),
             Stored::Pieces(pieces) => Self::of(pieces),
+            Stored::Marked { essential } => Self::of(essential).essential(),
         }
     }
 }

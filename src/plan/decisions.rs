@@ -8,7 +8,7 @@
 //! So a value that clients change, such as a number of keys, belongs in no description and no
 //! condition. The step that needs the value measures it, in its script or by a `Lookup`.
 
-use super::{AppliedWhen, Check, Effect, EngineCheck, Operation, Plan, Step, Undo};
+use super::{Account, AppliedWhen, Check, Effect, EngineCheck, Operation, Plan, Step, Undo};
 use crate::model::Accepted;
 
 impl Plan {
@@ -26,6 +26,7 @@ impl Plan {
                 .iter()
                 .all(|caveat| self.caveats.contains(caveat))
             && current.accepted.iter().all(|accepted| self.lists(accepted))
+            && Account::of([current]).is_within(&Account::of([self]))
     }
 
     /// Whether it lists this objection as overridden, with any values.

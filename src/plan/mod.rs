@@ -10,6 +10,7 @@
 //! This module does no I/O. The same value is printed by a dry run, approved by a person, stored in
 //! the journal and executed: there is no separate code path for dry runs.
 
+mod account;
 mod adoption;
 mod check;
 mod debug;
@@ -39,10 +40,11 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::model::{
-    Accepted, Meta, Namespace, NodeName, Overrides, PodName, Rule, Uid, Workload, WorkloadName,
-    deserialize_name,
+    Accepted, DataPlace, Meta, Namespace, NodeName, Overrides, PodName, Rule, Uid, Workload,
+    WorkloadName, deserialize_name,
 };
 use crate::phrase::Text;
+pub use account::Account;
 pub use adoption::{Adoption, AdoptionStage, RESTORED_PREFIX, WholeVolume, restored_claim};
 pub use check::{
     Check, ClaimIs, EngineCheck, HelperIs, MemberIs, NodeIs, PodIs, RolesHave, RouteIs, SafeTo,
@@ -473,6 +475,10 @@ pub struct Plan {
     /// The PVCs of the members. They identify a member whose pod was replaced.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub claims: Vec<ObjectRef>,
+    /// The other places in which the members have data, or may have it. [`Account`] tells what
+    /// happens to them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub places: Vec<DataPlace>,
     /// What continues after this run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub part_of: Option<Sequence>,

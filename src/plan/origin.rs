@@ -64,6 +64,7 @@ impl Plan {
     pub fn distrust(&mut self) {
         self.origin = Origin::Foreign;
         self.summary = Summary::default();
+        self.places.clear();
         self.caveats.clear();
         self.notes.clear();
         self.cleanup_notes = self.leftover_notes();

@@ -4,12 +4,13 @@
 use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 
-use super::{AdoptionStage, DebugStage, Effect, Goal, Plan, Stage, VolumeChoice};
-use crate::model::{Accepted, Allow, PodName, Rule};
+use super::account::{risks_to_data, spares_members, stops_members};
+use super::{Account, Goal, Plan};
+use crate::model::{Accepted, Allow, Rule};
 
 /// The cost of a method if no rule is overridden. Any part may be empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
+#[serde(default, rename_all = "camelCase")]
 pub struct Summary {
     /// The claim that no data is lost. An override that accepts a loss withdraws it.
     #[serde(skip_serializing_if = "String::is_empty")]
@@ -17,6 +18,12 @@ pub struct Summary {
     /// A statement on the data that no override makes untrue, such as a loss.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub data: String,
+    /// Whether no promise follows from the effects either.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_promise_withdrawn: bool,
+    /// The whole line `data`, for programs. Screens compute it.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub account: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub comparison: Option<Box<Comparison>>,
     /// The effect on clients.
@@ -102,20 +109,30 @@ impl Summary {
 
     /// Removes the promise if one of these overrides contradicts it, for output that has the
     /// summary apart from them: JSON, and the parts of a sequence.
-    pub fn withdraw_promise(&mut self, accepted: &[Accepted]) {
-        if !risks_to_data(accepted).is_empty() {
+    fn withdraw_promise(&mut self, accepted: &[Accepted]) {
+        let rules = accepted.iter().map(|objection| objection.rule).collect();
+        if risks_to_data(rules).next().is_some() {
+            self.promise.clear();
+            self.is_promise_withdrawn = true;
+        }
+    }
+
+    /// Makes its fields say what the screens say.
+    pub fn settle(&mut self, account: &Account, accepted: &[Accepted]) {
+        self.withdraw_promise(accepted);
+        self.account = account.line(self, accepted);
+        if !self.account.contains(&self.promise) {
             self.promise.clear();
         }
     }
 
     /// Computes the lines for the overrides and the caveats of a plan or of a whole sequence.
-    pub fn consequences(&self, accepted: &[Accepted], caveats: &[String]) -> Consequences {
-        let mut data: Vec<&str> = risks_to_data(accepted);
-        if data.is_empty() {
-            data.push(&self.promise);
-        }
-        data.push(&self.data);
-
+    pub fn consequences(
+        &self,
+        account: &Account,
+        accepted: &[Accepted],
+        caveats: &[String],
+    ) -> Consequences {
         let mut clients = vec![self.clients.as_str()];
         for objection in accepted {
             if let Some(risk) = risk_to_clients(objection.rule) {
@@ -125,7 +142,7 @@ impl Summary {
         clients.extend(caveats.iter().map(String::as_str));
 
         Consequences {
-            data: join(data),
+            data: account.line(self, accepted),
             clients: join(clients),
             result: self.result.clone(),
         }
@@ -139,8 +156,10 @@ impl Consequences {
     }
 
     pub fn labelled(self) -> Vec<(&'static str, String)> {
+        // The label is the subject of such a line.
+        let data = self.data.strip_prefix("data ").unwrap_or(&self.data);
         vec![
-            ("data", self.data),
+            ("data", data.to_owned()),
             ("clients", self.clients),
             ("result", self.result),
         ]
@@ -151,30 +170,22 @@ impl Plan {
     /// The consequences in one sentence, for a screen that lists every step.
     pub fn full_summary(&self) -> String {
         self.summary
-            .consequences(&self.accepted, &self.caveats)
+            .consequences(&Account::of([self]), &self.accepted, &self.caveats)
             .sentence()
     }
 
     /// The consequences, with those that follow from the goal and the steps.
     pub fn consequences(&self) -> Consequences {
+        let account = Account::of([self]);
         let mut summary = self.summary.clone();
         if let Some(step) = self.restoring_step() {
             summary.clients = format!("writes work again after step {}", step + 1);
             // The caveats of a failover are about state that is lost with the failed primary.
             summary.add_to_data(&self.caveats.join("; "));
-            return summary.consequences(&self.accepted, &[]);
+            return summary.consequences(&account, &self.accepted, &[]);
         }
 
-        if let Goal::Migrate { empty, .. } = self.goal {
-            if empty {
-                summary.promise = "comes from the other members".into();
-                summary.data = "no volume is deleted".into();
-            } else if self.stage(Stage::Swap).is_some() {
-                summary.promise = "is copied and verified".into();
-                summary.data = "no volume is deleted".into();
-            } else {
-                summary.promise = "stays on its volumes".into();
-            }
+        if let Goal::Migrate { .. } = self.goal {
             if let Some(limit) = self.max_downtime {
                 let undone = format!(
                     "undone if it is not scheduled within {} s",
@@ -187,149 +198,32 @@ impl Plan {
             }
         } else if let Goal::ScaleDown { .. } = self.goal {
             summary.clients = "lose their connections to each removed member".into();
-        } else if self.is_undo() {
-            summary.data = self.data_after_undo();
-            if summary.clients.is_empty() {
-                summary.clients = self.clients_during_undo().into();
-            }
-        } else if self.spares_members() {
-            if summary.promise.is_empty() && summary.data.is_empty() {
-                summary.promise = "of the running members is not changed".into();
-            }
-            if summary.clients.is_empty() {
-                summary.clients = "keep their connections".into();
-            }
+        } else if summary.clients.is_empty() && self.is_undo() {
+            summary.clients = if stops_members(self) {
+                "lose their connections to each member that is stopped".into()
+            } else {
+                "no pod of a member is stopped".into()
+            };
+        } else if summary.clients.is_empty() && spares_members(self) {
+            summary.clients = "keep their connections".into();
         }
-        summary.consequences(&self.accepted, &self.caveats)
+        summary.consequences(&account, &self.accepted, &self.caveats)
     }
 
-    fn data_after_undo(&self) -> String {
-        let overwrites = |effect: &Effect| {
-            matches!(
-                effect,
-                Effect::Debug {
-                    stage: DebugStage::Restore,
-                    ..
-                }
-            )
-        };
-        if self.steps().any(|step| overwrites(&step.effect)) {
-            return "is replaced by its copy; what was written since is LOST".into();
-        }
-        let members = self.members_with_other_volumes();
-        if members.is_empty() || self.volume == Some(VolumeChoice::Current) {
-            return "stays on its volumes".into();
-        }
-        let members = members.iter().join(", ");
-        if self.stopped.is_some() || self.volume == Some(VolumeChoice::Old) {
-            return format!("of {members} is that of the old volumes again, without later writes");
-        }
-        format!("of {members} is that of the old volumes again")
-    }
-
-    fn clients_during_undo(&self) -> &'static str {
-        let stops = |effect: &Effect| {
-            matches!(effect, Effect::DeletePod { .. } | Effect::Evict { .. })
-                || matches!(effect, Effect::SetReplicas { from, to } if to < from)
-        };
-        if self.steps().any(|step| stops(&step.effect))
-            || !self.members_with_other_volumes().is_empty()
-        {
-            "lose their connections to each member that is stopped"
-        } else {
-            "no pod of a member is stopped"
-        }
-    }
-
-    /// The members whose PVCs an undo replaces.
-    fn members_with_other_volumes(&self) -> Vec<&PodName> {
-        let mut members = Vec::new();
-        for step in self.steps() {
-            if let Effect::Rebind(rebinding) = &step.effect {
-                members.push(&rebinding.member);
-            }
-            if let Effect::Adopt(adoption) = &step.effect
-                && matches!(adoption.stage, AdoptionStage::Swap { .. })
-            {
-                members.push(&adoption.member);
-            }
-        }
-        if let Some((_, relocation)) = self.stage(Stage::SwapBack) {
-            members.push(&relocation.member);
-        }
-        members.into_iter().unique().collect()
-    }
-
-    /// Whether its goal is one that stops no member, and gives none another role.
-    fn spares_members(&self) -> bool {
-        matches!(
-            self.goal,
-            Goal::ScaleUp { .. }
-                | Goal::Cleanup
-                | Goal::Inspect { .. }
-                | Goal::Cordon { .. }
-                | Goal::Rollout { .. }
-                | Goal::Resize(_)
-                | Goal::Snapshot
-        ) && self.stopped.is_none()
+    /// Brings its summary in line with its account, and with further overrides of its sequence.
+    pub fn settle_account(&mut self, of_sequence: &[Accepted]) {
+        let account = Account::of([&*self]);
+        self.summary.withdraw_promise(of_sequence);
+        self.summary.settle(&account, &self.accepted);
     }
 }
 
-fn join<'a>(parts: impl IntoIterator<Item = &'a str>) -> String {
+pub(super) fn join<'a>(parts: impl IntoIterator<Item = &'a str>) -> String {
     parts
         .into_iter()
         .filter(|part| !part.is_empty())
         .unique()
         .join("; ")
-}
-
-fn risks_to_data(accepted: &[Accepted]) -> Vec<&'static str> {
-    let mut rules: Vec<Rule> = accepted.iter().map(|objection| objection.rule).collect();
-    if rules.contains(&Rule::AllData) {
-        // Any other loss is a part of this one.
-        rules = vec![Rule::AllData];
-    }
-    rules.into_iter().filter_map(risk_to_data).collect()
-}
-
-/// The meaning of an overridden rule for the data. The line `risk` has the evidence.
-#[expect(
-    clippy::wildcard_enum_match_arm,
-    reason = "the word of --allow covers other rules"
-)]
-fn risk_to_data(rule: Rule) -> Option<&'static str> {
-    let risk = match rule {
-        Rule::AllData => "all data is LOST, on all members",
-        Rule::EmptyPrimary => "all data may be LOST: the primary may start without it",
-        Rule::Ephemeral => "all data outside of PVCs is LOST with its pod",
-        Rule::Restored => "all writes since the copy are LOST",
-        Rule::Unlogged => "the rows of all unlogged tables are LOST",
-        Rule::Subscribers => "consumers of replication slots may MISS changes",
-        Rule::Errant => "members may DIFFER by errant transactions",
-        Rule::Filters => "writes that replication filters have skipped may be LOST",
-        Rule::Diverged | Rule::Unreachable => "writes that only one member has may be LOST",
-        Rule::PrimaryRunning | Rule::Replaced | Rule::StaleData => "the latest writes may be LOST",
-        Rule::Durability => "the new primary may LOSE data that the old one would keep",
-        Rule::NoDrain => "data that only a removed member has is LOST to the others",
-        Rule::NamedDirectory => "a later PVC may OVERWRITE the data of a member",
-        Rule::ConfigurationUnread | Rule::ConfigurationInactive => return None,
-        _ => match rule.allow()? {
-            Allow::DataLoss => "data may be LOST",
-            Allow::Consistency => "members may end up with DIFFERENT data",
-            Allow::SplitBrain => {
-                "writes may be LOST if a member starts with the wrong role or data"
-            }
-            Allow::Downtime
-            | Allow::Redundancy
-            | Allow::UnknownRole
-            | Allow::NodeOff
-            | Allow::Crash
-            | Allow::Revert
-            | Allow::Placement
-            | Allow::ForeignJournal => return None,
-        },
-    };
-    Some(risk)
 }
 
 /// The meaning of an overridden rule for clients.
@@ -363,7 +257,11 @@ mod tests {
             .iter()
             .map(|rule| rule.permanent("measured").into())
             .collect();
-        Summary::lossless("writes pause").consequences(&accepted, &["a caveat".to_owned()])
+        Summary::lossless("writes pause").consequences(
+            &Account::default(),
+            &accepted,
+            &["a caveat".to_owned()],
+        )
     }
 
     #[test]

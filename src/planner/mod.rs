@@ -29,7 +29,7 @@ pub use commands::promote::{
 };
 pub use commands::recreate::{self, plan_recreation};
 pub use commands::resize::{ContainerResize, ContainerSizes, resize_containers};
-pub use commands::restart::storage::{check_fit, storage_notes, usage_probe};
+pub use commands::restart::storage::{check_fit, storage_notes, storage_state, usage_probe};
 pub use commands::restart::{
     Action, Cost, Restart, Schedule, cost_of_actions, outline, plan_action, select_pods,
     upgrade_notes,

@@ -2,15 +2,16 @@
 
 use jiff::Timestamp;
 
+use crate::analyze::facts::places::Surveyed;
 use crate::analyze::facts::route::{Routes, future_pod};
 use crate::analyze::facts::{Facts, Head, NodeIndex, PodState, Row};
 use crate::analyze::{Analysis, Criteria, is_kubelet_silent};
 use crate::engine::{Engine, ProbeAnswers, Recovery, RemovalRequest};
 use crate::engines;
 use crate::model::{
-    Accepted, Change, Claim, ClaimName, Command, ContainerName, ContainerSpec, Finding, Known,
-    Namespace, Node, NodeName, Objection, Pod, PodName, ProbeOutput, RETAINED_LABEL, Resource,
-    Role, Snapshot, Topology, Uid, Volume, VolumeName, Workload, retained_for,
+    Accepted, Change, Claim, ClaimName, Command, ContainerName, ContainerSpec, DataPlace, Finding,
+    Known, Namespace, Node, NodeName, Objection, Pod, PodName, ProbeOutput, RETAINED_LABEL,
+    Resource, Role, Snapshot, Topology, Uid, Volume, VolumeName, Workload, retained_for,
 };
 use crate::phrase::{CommandLine, Text, kubectl};
 use crate::plan::{
@@ -146,8 +147,43 @@ impl<'a> Situation<'a> {
                 .filter(is_mounted)
                 .map(|claim| ObjectRef::of(&claim.meta))
                 .collect(),
+            places: self.places(),
             phases: Vec::new(),
         }
+    }
+
+    /// The places beside the PVCs in which the surveyed members have data, or may have it.
+    fn places(&self) -> Vec<DataPlace> {
+        let mut places = Vec::new();
+        for row in &self.database.rows {
+            let mut surveys = self.snapshot.surveys.iter();
+            let Some(pod) = self.pod(&row.pod) else {
+                continue;
+            };
+            let Some(survey) = surveys.find(|survey| survey.pod_uid == pod.meta.uid) else {
+                continue;
+            };
+            let set = self.set_of(row.pod.as_str());
+            let nodes = self.snapshot.nodes.iter();
+            let selected = nodes.filter(|node| set.template.scheduling.selects(node));
+            let node = pod.node.as_ref().and_then(|name| self.node(name));
+            let member = Surveyed {
+                snapshot: self.snapshot,
+                set,
+                pod,
+                survey,
+                engine: self.engine,
+                topology: &self.topology,
+                server: self.container(pod),
+                is_node_down: node.map_or_else(
+                    || pod.is_marked_by_node_controller(),
+                    |node| !node.is_ready(),
+                ),
+                is_pinned: selected.count() == 1 || self.pinned_node_of(&row.pod).is_some(),
+            };
+            places.extend(member.places());
+        }
+        places
     }
 
     /// `spec.replicas` of the StatefulSet.

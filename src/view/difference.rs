@@ -361,6 +361,7 @@ mod tests {
             stopped: None,
             part_of: None,
             claims: Vec::new(),
+            places: Vec::new(),
             notes: notes.iter().map(|note| (*note).into()).collect(),
             phases: vec![crate::plan::Phase::of(steps)],
         }

@@ -10,7 +10,7 @@ use super::table::{self, Cell, Column};
 use super::{Screen, phases, refusal};
 use crate::model::{Namespace, NodeName};
 use crate::phrase::{Flags, count, kubectl};
-use crate::plan::{Goal, Plan, Summary};
+use crate::plan::{Account, Consequences, Goal, Plan, Summary};
 use crate::planner::drain::{Clients, Departure, Switchover, Way};
 
 /// The databases that have members on a node.
@@ -154,7 +154,8 @@ fn last_lines(outline: &Outline) -> Vec<(&'static str, String)> {
         .flat_map(consequences)
         .partition(|(label, _)| *label == "data");
     if lines.is_empty() {
-        lines.push(("data", "no data loss".to_owned()));
+        let whole = Summary::default().consequences(&Account::of(outline.plans()), &[], &[]);
+        lines = whole.labelled();
     }
     lines.push(("clients", effect_on_clients(worst).to_owned()));
     lines.extend(of_clients);
@@ -196,8 +197,16 @@ fn consequences(database: &Database) -> Vec<(&'static str, String)> {
         accepted.extend_from_slice(&plan.accepted);
     }
 
+    // What all databases have in common is promised once, and only if none has a line of its own.
+    summary.is_promise_withdrawn = true;
+    let mut account = Account::of(&database.plans);
+    if !account.has_remarks() {
+        account = Account::default();
+    }
+    let Consequences { data, clients, .. } = summary.consequences(&account, &accepted, &[]);
+
     let mut lines = Vec::new();
-    for (label, line) in summary.consequences(&accepted, &[]).labelled() {
+    for (label, line) in [("data", data), ("clients", clients)] {
         if !line.is_empty() {
             lines.push((
                 label,
@@ -243,8 +252,12 @@ fn notes(outline: &Outline, flags: &Flags) -> Vec<String> {
     // exchange, which may give a primary a smaller or slower volume.
     let risks = outline
         .plans()
-        .filter(|plan| !plan.confirmations.is_empty() || matches!(plan.goal, Goal::Exchange { .. }))
-        .flat_map(|plan| &plan.notes)
+        .flat_map(|plan| {
+            let is_risky =
+                !plan.confirmations.is_empty() || matches!(plan.goal, Goal::Exchange { .. });
+            let notes = plan.notes.iter();
+            notes.filter(move |note| is_risky || note.is_essential())
+        })
         .map(|note| note.render(flags));
     let caveats = outline.plans().flat_map(|plan| {
         plan.caveats

@@ -108,21 +108,25 @@ pub fn plan(plan: &Plan, detail: Detail, screen: &Screen) -> String {
 }
 
 /// Writes the phases of a plan, its notes and its consequences. If that is too long for the screen,
-/// names get shorter, and then the lasting notes wait for the end of the run.
+/// names get shorter, and then the lasting notes wait for the end of the run, unless they are
+/// essential.
 fn for_terminal(plan: &Plan, screen: &Screen) -> String {
     if let Some(whole) = with_all_notes(plan, screen) {
         return whole;
     }
     let [_, short] = room_for(plan, screen);
+    let (essential, others): (Vec<Text>, Vec<Text>) =
+        plan.notes.iter().cloned().partition(Text::is_essential);
     let with_note = |note: Text| {
-        let note = (!plan.notes.is_empty()).then_some(note);
-        let (start, end) = halves(plan, note.as_slice(), &short);
+        let mut notes = essential.clone();
+        notes.extend((!others.is_empty()).then_some(note));
+        let (start, end) = halves(plan, &notes, &short);
         start + &end
     };
 
-    let gists = plan.notes.iter().map(|note| gist(note, screen)).join("; ");
+    let gists = others.iter().map(|note| gist(note, screen)).join("; ");
     let brief = with_note(text!("{gists} (more after the run)"));
-    let notes = phrase::count(plan.notes.len(), "note");
+    let notes = phrase::count(others.len(), "note");
     let counted = with_note(text!(
         "{notes} left out: -o wide shows everything, and so does the end of the run"
     ));

@@ -9,7 +9,7 @@ use super::style::{DIM, HEADLINE, PLAIN};
 use super::{Screen, phases};
 use crate::model::WorkloadName;
 use crate::phrase::{Text, ToText};
-use crate::plan::{Check, Effect, Goal, JournalEvent, MemberIs, Plan, Run};
+use crate::plan::{Account, Check, Effect, Goal, JournalEvent, MemberIs, Plan, Run};
 use crate::planner::Cost;
 use crate::{engines, phrase};
 
@@ -63,6 +63,16 @@ impl Outline {
         }
     }
 
+    /// Applies the overrides of the whole to its summary, and to those of its plans.
+    pub fn settle_accounts(&mut self) {
+        for plan in self.actions.iter_mut().flat_map(|action| &mut action.plan) {
+            plan.settle_account(&self.accepted);
+        }
+        if let Some(cost) = &mut self.cost {
+            cost.summary.settle(&cost.account, &self.accepted);
+        }
+    }
+
     /// The plans that are known now.
     pub fn plans(&self) -> impl Iterator<Item = &Plan> {
         self.actions.iter().flat_map(|action| &action.plan)
@@ -106,7 +116,7 @@ fn consequences(outline: &Outline, screen: &Screen) -> String {
     if let Some(cost) = &outline.cost {
         lines = cost
             .summary
-            .consequences(&outline.accepted, &cost.caveats)
+            .consequences(&cost.account, &outline.accepted, &cost.caveats)
             .labelled();
         lines.push(("undo", cost.irreversible.to_owned()));
     }
@@ -167,8 +177,13 @@ fn particulars(plan: &Plan, summaries: Summaries) -> Vec<Text> {
         lines.push(plan::pod_creation(member).into());
     }
     if summaries == Summaries::Shown {
-        // The overrides and the caveats follow once, for all actions.
-        lines.push(plan.summary.consequences(&[], &[]).sentence().into());
+        // The account, the overrides and the caveats follow once, for all actions.
+        lines.push(
+            plan.summary
+                .consequences(&Account::default(), &[], &[])
+                .sentence()
+                .into(),
+        );
     }
     lines.extend_from_slice(&plan.notes);
     lines.extend_from_slice(&plan.interim_notes);

@@ -66,6 +66,8 @@ struct VolumeSource {
     empty_dir: Option<Ignored>,
     #[prost(message, optional, tag = "10")]
     persistent_volume_claim: Option<ClaimSource>,
+    #[prost(message, optional, tag = "29")]
+    ephemeral: Option<Ignored>,
 }
 
 #[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
@@ -355,6 +357,7 @@ impl From<Pod> for model::Pod {
                 read(status.init_container_statuses, true)
                     .chain(read(status.container_statuses, false)),
             ),
+            ephemeral_volumes: exact(spec.volumes.iter().cloned().filter_map(ephemeral_volume)),
             claims: exact(spec.volumes.into_iter().filter_map(claim_of)),
             service_names: Vec::new(),
             service_ips: Vec::new(),
@@ -487,6 +490,12 @@ impl From<Container> for model::ContainerSpec {
             peer_options: words()
                 .filter_map(|word| word.strip_prefix("--peer-"))
                 .map(str::to_owned)
+                .collect(),
+            read_only_paths: raw
+                .volume_mounts
+                .iter()
+                .filter(|mount| mount.read_only)
+                .map(|mount| mount.path.clone())
                 .collect(),
             sub_paths: raw.volume_mounts.iter().filter_map(sub_path).collect(),
             forces_new_cluster: raw.command.iter().chain(&raw.args).any(is_forcing)
@@ -626,6 +635,9 @@ fn ephemeral_volume(volume: Volume) -> Option<EphemeralVolume> {
         VolumeSource {
             host_path: Some(_), ..
         } => EphemeralKind::HostPath,
+        VolumeSource {
+            ephemeral: Some(_), ..
+        } => EphemeralKind::Claim,
         VolumeSource { .. } => return None,
     };
     Some(EphemeralVolume {

@@ -19,6 +19,7 @@ const ANNOTATIONS: &[&str] = &[
     crate::model::DATA_ACCEPTED_ANNOTATION,
     crate::model::DATA_SINCE_ANNOTATION,
     crate::model::FENCE_LABEL,
+    crate::model::SCRATCH_ANNOTATION,
     crate::model::STRATEGY_ANNOTATION,
     crate::model::TAKEN_FROM_ANNOTATION,
     crate::model::RELEASE_ANNOTATION,

@@ -52,6 +52,7 @@ fn plan() -> Plan {
         may_create_pod: None,
         stopped: None,
         part_of: None,
+        places: Vec::new(),
         claims: Vec::new(),
         phases: Vec::new(),
     }

@@ -53,6 +53,7 @@ mod out_of_service;
 mod patroni;
 mod patroni_failover;
 mod permissions;
+mod places;
 mod plain_primary;
 mod pooler;
 mod postgres;

@@ -257,6 +257,11 @@ pub(crate) struct Cluster {
     pub(crate) earlier_logins: Vec<String>,
     /// What each server has written to its log file.
     pub(crate) log_file: &'static str,
+    /// What a look at the files of a container finds; empty for an image without a shell. By
+    /// default, the server writes to its PVCs, and to nothing else.
+    pub(crate) survey: Option<&'static str>,
+    /// The size that the kubelets report for each emptyDir.
+    pub(crate) empty_dir_bytes: u64,
     /// How many more requests for a log find that the runtime has removed its container.
     pub(crate) removed_logs: u32,
     /// The output of the probe for the preconditions of a plan.
@@ -290,6 +295,8 @@ impl Cluster {
             clients: "",
             earlier_logins: Vec::new(),
             log_file: "",
+            survey: None,
+            empty_dir_bytes: 0,
             removed_logs: 0,
             preconditions: "login works\nend\n",
             helper_log: None,

@@ -73,6 +73,13 @@ impl Call {
             .is_some_and(|script| script.contains("${newest:-/etc/hostname}"))
     }
 
+    /// Whether it looks at the files of its container.
+    pub(crate) fn is_survey(&self) -> bool {
+        self.argv
+            .get(2)
+            .is_some_and(|script| script.contains("survey_layer"))
+    }
+
     /// Returns the ordinal of the pod.
     pub(crate) fn ordinal(&self) -> usize {
         self.pod

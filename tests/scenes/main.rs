@@ -66,6 +66,7 @@ mod server;
 mod volumes;
 
 mod absent_nodes;
+mod account;
 mod adopt;
 mod book;
 mod candidates;

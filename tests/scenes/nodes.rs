@@ -138,9 +138,16 @@ impl Cluster {
             json!({"pvcRef": pvc, "usedBytes": self.used_bytes, "capacityBytes": gibibytes << 30})
         };
         let pod = |pod: &Value| {
-            let volumes: Vec<Value> = pvcs_of(pod).map(volume).collect();
+            let mut volumes: Vec<Value> = pvcs_of(pod).map(volume).collect();
+            for declared in pod["spec"]["volumes"].as_array().into_iter().flatten() {
+                if declared["emptyDir"].is_object() {
+                    let bytes = self.empty_dir_bytes;
+                    volumes.push(json!({"name": declared["name"], "usedBytes": bytes}));
+                }
+            }
+            let uid = &pod["metadata"]["uid"];
             json!({
-                "podRef": {"name": name_of(pod), "namespace": self.namespace},
+                "podRef": {"name": name_of(pod), "namespace": self.namespace, "uid": uid},
                 "volume": volumes,
             })
         };

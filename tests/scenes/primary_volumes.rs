@@ -65,6 +65,17 @@ fn a_smaller_volume_with_enough_space_is_only_shown() {
 }
 
 #[test]
+#[ignore = "needs kubectl"]
+fn a_short_screen_does_not_leave_out_a_smaller_volume() {
+    let scene = expanded_primary(100);
+    scene.exec(|_, call| postgres_answer(call, &[0]));
+    let line = format!("stty rows 16 cols 80; kubectl stateful {FAILOVER} -n shop --dry-run");
+    let screen = scene.terminal(&line);
+    assert!(!screen.contains("left out"), "{screen}");
+    assert!(screen.contains("db-0 gets a volume of 10Gi"), "{screen}");
+}
+
+#[test]
 fn a_volume_that_is_almost_full_is_enlarged_before_a_switchover() {
     let mut scene = expanded_primary(9500);
     scene.install_mover();

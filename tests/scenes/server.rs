@@ -383,6 +383,9 @@ impl ServerState {
         if let ["du", "-akx", .., mount] = call.args()[..] {
             return prints(format!("{}\t{mount}\n", self.cluster.used_bytes >> 10));
         }
+        if call.is_survey() {
+            return survey(&self.cluster, &call);
+        }
         if call.reads_log_file() {
             return prints(self.cluster.log_file);
         }
@@ -402,6 +405,20 @@ impl ServerState {
             ));
         }
         answer
+    }
+}
+
+fn survey(cluster: &Cluster, call: &Call) -> Option<Answer> {
+    match cluster.survey {
+        Some("") => super::exec::exits(127, "sh: not found"),
+        Some(files) => prints(files),
+        None => {
+            let mut lines: Vec<String> = Vec::new();
+            for path in call.args() {
+                lines.push(format!("written - {path}\n"));
+            }
+            prints(lines.concat() + "none - /\nend\n")
+        }
     }
 }
 

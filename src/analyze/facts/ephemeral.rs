@@ -70,10 +70,10 @@ const CACHE_IMAGES: &[&str] = &[
 ];
 
 /// An empty ext4 file system with one directory uses 28 KiB.
-const EMPTY_VOLUME_BYTES: u64 = 32 << 10;
+pub(super) const EMPTY_VOLUME_BYTES: u64 = 32 << 10;
 
 /// The kubelet's measurement of a younger pod may be from before its server has written anything.
-const MEASURED_SECONDS: i64 = 300;
+pub(super) const MEASURED_SECONDS: i64 = 300;
 
 /// A database container whose data is not on a PVC.
 #[expect(clippy::struct_excessive_bools, reason = "independent facts")]

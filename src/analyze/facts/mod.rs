@@ -11,6 +11,7 @@ pub(super) mod leadership;
 pub(super) mod members;
 pub mod outside;
 pub(super) mod owners;
+pub(crate) mod places;
 pub mod poolers;
 pub(super) mod reach;
 pub(super) mod revisions;

@@ -321,7 +321,7 @@ impl Change<'_> {
         };
         plan.interim_notes
             .extend(self.supersedes.map(supersede::note));
-        plan.summary.withdraw_promise(&plan.accepted);
+        plan.settle_account(&[]);
         self.require_lasting_token(&plan)?;
         let plan = planner::require_verified_engine(plan, self.unverified)
             .map_err(|refusal| self.refusal_failure(&refusal))?;
@@ -522,6 +522,7 @@ impl Change<'_> {
         let input = PlanInput {
             namespace: Some(plan.workload.namespace.clone()),
             usage: false,
+            surveys: false,
             ..PlanInput::of(plan)
         };
         let criteria = Criteria {

@@ -28,6 +28,7 @@ pub(in crate::commands) struct Clearance {
 impl Clearance {
     pub(super) fn add_to(self, plan: &mut Plan) {
         plan.accepted.extend(self.accepted);
+        plan.settle_account(&[]);
         // A plan that is resumed has the notes of its first preflight.
         plan.interim_notes.retain(|note| !self.notes.contains(note));
         plan.interim_notes.extend(self.notes);
@@ -109,7 +110,11 @@ impl Change<'_> {
             .ui
             .progress("checking the plan with the API server");
         let mut outcome = if self.args.dry_run == Some(DryRun::Client) && !resizes {
-            Box::pin(preflight.permissions()).await?
+            let mut outcome = Box::pin(preflight.permissions()).await?;
+            if outcome.missing.is_empty() {
+                Box::pin(preflight.check_data(&mut outcome)).await?;
+            }
+            outcome
         } else {
             Box::pin(preflight.run()).await?
         };

@@ -252,9 +252,11 @@ impl Change<'_> {
     async fn read_settled(&self, plan: &Plan, criteria: &Criteria) -> Result<Snapshot, Failure> {
         let deadline = Instant::now() + PROBE_PERIOD;
         loop {
-            let snapshot = PlanInput::of(plan)
-                .read(self.context, self.cluster, criteria)
-                .await?;
+            let input = PlanInput {
+                surveys: false,
+                ..PlanInput::of(plan)
+            };
+            let snapshot = input.read(self.context, self.cluster, criteria).await?;
             let is_member = |pod: &&Pod| {
                 snapshot
                     .workloads

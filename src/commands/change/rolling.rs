@@ -216,6 +216,7 @@ impl Rolling<'_> {
         let clearance =
             Box::pin(change.preflight(&runs, &self.restart.overrides, journals)).await?;
         outline.accepted.extend(clearance.accepted);
+        outline.settle_accounts();
         outline.notes.extend(clearance.notes);
 
         let has_risks = !outline.accepted.is_empty()
@@ -378,10 +379,6 @@ impl Rolling<'_> {
             .unique()
             .cloned()
             .collect();
-        for plan in shown.iter_mut().flat_map(|action| &mut action.plan) {
-            plan.summary.withdraw_promise(&accepted);
-        }
-
         let situation = self.input.situation(snapshot, self.criteria)?;
         let plans = shown.iter().flat_map(|action| &action.plan);
         let cost = planner::cost_of_actions(&situation, kind, actions, plans);
@@ -481,17 +478,7 @@ impl Rolling<'_> {
         }
         if let Some(storage) = &self.restart.rolling.storage {
             self.require_same_revision(snapshot)?;
-            let template = if storage.keeps_template {
-                ""
-            } else {
-                " and their template"
-            };
-            let whose = if situation.statefulsets().count() > 1 {
-                format!(" of statefulset/{}", storage.set)
-            } else {
-                String::new()
-            };
-            return Ok(text!("the PVCs{whose}{template} have {}", storage.volume));
+            return Ok(planner::storage_state(&situation, storage));
         }
 
         let mut members = situation
@@ -667,6 +654,7 @@ impl Runs for Confirmed<'_> {
             .ok_or_else(|| unplanned(&action))?;
         if let Overrides::Shown(accepted) = &rolling.restart.overrides {
             plan.accepted.clone_from(accepted);
+            plan.settle_account(&[]);
         }
 
         // The outline had no plan for a switchover whose candidate was unknown, so it had no

@@ -66,6 +66,8 @@ fn other_commands() -> Vec<(String, Vec<String>)> {
         "print_inner_mounts /data",
     ];
     commands.push(("inner-mounts".to_owned(), Script::assemble(&mounts, &[])));
+    let survey = probe_argv(crate::engine::survey::SCRIPT, &[]);
+    commands.push(("survey".to_owned(), survey));
     for (number, script) in postgres::PROMOTION_PROBES.into_iter().enumerate() {
         commands.push((
             format!("postgres.promotion-probe-{number}"),

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! remaining   the effects that are still to come, their way back, and which of them must work
+//! data        the data that the effects would lose
 //! objects     the StatefulSets, pods and PVCs of the namespace
 //! needs       what each effect needs from the cluster
 //! admission   dry runs of the requests
@@ -16,6 +17,7 @@
 mod admission;
 mod admitted;
 mod config_maps;
+mod data;
 mod needs;
 mod objects;
 mod owners;
@@ -169,10 +171,11 @@ impl Preflight<'_> {
     /// # Errors
     /// If the permissions or the objects of the namespace cannot be read.
     pub(crate) async fn run(&self) -> Result<Outcome, ClusterError> {
-        let outcome = self.permissions().await?;
+        let mut outcome = self.permissions().await?;
         if !outcome.missing.is_empty() {
             return Ok(outcome);
         }
+        Box::pin(self.check_data(&mut outcome)).await?;
         Box::pin(self.check_needs(outcome)).await
     }
 

@@ -288,9 +288,11 @@ pub fn redundancy_note(
         return None;
     }
     if replicas_of_shard(situation, replica).is_some() {
-        return Some("a shard with one replica has none while a member of it is down".into());
+        return Some(
+            text!("a shard with one replica has none while a member of it is down").essential(),
+        );
     }
-    Some(text!("the primary has no replica while {member} is down"))
+    Some(text!("the primary has no replica while {member} is down").essential())
 }
 
 /// Whether a rule is about the next pod of a member, and not about the time without it.

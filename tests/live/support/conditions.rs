@@ -57,6 +57,11 @@ const EXEMPTIONS: &[Exemption] = &[
         because: "the printed `kubectl run` attaches to a pod of root, which has no labels",
     },
     Exemption {
+        tests: "places",
+        from: &[Condition::Roles, Condition::Restricted],
+        because: "only root writes to the layer of these images, and the kubelets are asked",
+    },
+    Exemption {
         tests: "pg-owner",
         from: &[Condition::Restricted],
         because: "only root can change the owner of files",

@@ -139,9 +139,12 @@ impl Failover<'_> {
             ),
         ];
         if required_replicas(self.answers, &self.request.candidate.name()).is_some() {
-            notes.push(text!(
-                "with synchronous_mode_strict, commits wait until a standby streams from {to}"
-            ));
+            notes.push(
+                text!(
+                    "with synchronous_mode_strict, commits wait until a standby streams from {to}"
+                )
+                .essential(),
+            );
         }
         if self.is_paused() {
             notes.push(text!(

@@ -179,9 +179,12 @@ pub(in crate::engines) fn stop_notes(answers: &ProbeAnswers<'_>, pod: &PodName) 
         Ok(tables) => few(&tables),
         Err(why) => format!("unknown ({why})"),
     };
-    notes.push(text!(
-        "if {pod} is killed after its grace period, its unlogged tables are emptied: {tables}"
-    ));
+    notes.push(
+        text!(
+            "if {pod} is killed after its grace period, its unlogged tables are emptied: {tables}"
+        )
+        .essential(),
+    );
     notes
 }
 

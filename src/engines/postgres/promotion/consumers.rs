@@ -51,10 +51,13 @@ pub(super) fn prepare<Details>(
     }
 
     if !lost.is_empty() {
-        promotion.notes.push(text!(
-            "outside consumers LOSE their slots, and must be set up again: {}",
-            list_names(&lost)
-        ));
+        promotion.notes.push(
+            text!(
+                "outside consumers LOSE their slots, and must be set up again: {}",
+                list_names(&lost)
+            )
+            .essential(),
+        );
     }
     if !kept.is_empty() {
         promotion.notes.push(text!(
@@ -379,11 +382,14 @@ pub(super) fn failover_notes(failover: &Failover<'_>) -> Vec<Text> {
 
     let mut notes = Vec::from_iter(awaited_slots_note(failover.candidate));
     if !lost.is_empty() {
-        notes.push(text!(
-            "outside consumers LOSE the slots that are not synchronized to {}: {}",
-            failover.candidate_name(),
-            list_names(&lost)
-        ));
+        notes.push(
+            text!(
+                "outside consumers LOSE the slots that are not synchronized to {}: {}",
+                failover.candidate_name(),
+                list_names(&lost)
+            )
+            .essential(),
+        );
     }
     if !kept.is_empty() {
         notes.push(text!(

@@ -285,14 +285,18 @@ impl Failover<'_> {
 
         let loss = self.data_loss();
         let mut notes = vec![
-            "unlogged tables are emptied; slots of backups and subscribers may be lost".into(),
+            text!("unlogged tables are emptied; slots of backups and subscribers may be lost")
+                .essential(),
         ];
         if self.blocks_commits() {
-            notes.push(text!(
-                "commits on {} would wait for missing standbys: the failover clears \
+            notes.push(
+                text!(
+                    "commits on {} would wait for missing standbys: the failover clears \
                  synchronous_standby_names; set it again when all members have rejoined",
-                to.pod.name
-            ));
+                    to.pod.name
+                )
+                .essential(),
+            );
         }
 
         if self
@@ -303,11 +307,14 @@ impl Failover<'_> {
             .is_none_or(str::is_empty)
             && self.request.exchange.is_none()
         {
-            notes.push(text!(
-                "commits on {} wait for no standby: if those on {from} did, set \
+            notes.push(
+                text!(
+                    "commits on {} wait for no standby: if those on {from} did, set \
                  synchronous_standby_names",
-                to.pod.name
-            ));
+                    to.pod.name
+                )
+                .essential(),
+            );
         }
 
         let mut interim_notes = Vec::new();

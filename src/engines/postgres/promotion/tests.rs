@@ -506,7 +506,10 @@ fn the_data_loss_of_a_failover_is_shown_in_bytes_and_transactions() {
         assert_eq!(promotion.objections, []);
         let loss = promotion.details.unreplicated.loss.expect("a failover");
         assert_eq!((loss.bytes, loss.transactions), (bytes, transactions));
-        let data = promotion.summary.consequences(&[], &[]).data;
+        let data = promotion
+            .summary
+            .consequences(&crate::plan::Account::default(), &[], &[])
+            .data;
         assert!(data.contains(expected), "{data}");
     }
     for loss_output in [

@@ -535,9 +535,10 @@ impl Planning<'_> {
         let set = self.situation.workload;
         let next = set.pod_name(set.first_ordinal.saturating_add(set.replicas));
         if !set.claim_templates.is_empty() && !self.situation.bound_volumes(&next).is_empty() {
-            notes.push(text!(
-                "after a scale-up, {next} would start with the old data on its orphaned PVC"
-            ));
+            notes.push(
+                text!("after a scale-up, {next} would start with the old data on its orphaned PVC")
+                    .essential(),
+            );
         }
         let Source::Volume(volume) = self.source else {
             return notes;
@@ -551,10 +552,13 @@ impl Planning<'_> {
             && volume.keeper.is_none()
             && !former.name.0.starts_with(RESTORED_PREFIX)
         {
-            notes.push(text!(
-                "pvc/{} becomes Lost, so its former user cannot start",
-                former.name
-            ));
+            notes.push(
+                text!(
+                    "pvc/{} becomes Lost, so its former user cannot start",
+                    former.name
+                )
+                .essential(),
+            );
         }
         if self.claim.class.as_deref().unwrap_or_default() != volume.class {
             notes.push(text!(
@@ -565,7 +569,7 @@ impl Planning<'_> {
         if let Some(size) = volume.capacity_bytes
             && Some(size) < self.claim.requested_bytes
         {
-            notes.push(text!("the PVC gets only {}", bytes(size)));
+            notes.push(text!("the PVC gets only {}", bytes(size)).essential());
         }
         if let Some(node) = self.situation.pinned_node(volume)
             && self.pod.node.as_ref().is_some_and(|own| own.0 != node)

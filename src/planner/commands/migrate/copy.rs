@@ -521,6 +521,7 @@ pub(super) fn neighbour_notes(
                 "{} runs on {target} too: a failure of that node takes both down",
                 row.pod
             )
+            .essential()
         })
         .collect()
 }

@@ -25,8 +25,8 @@ mod volumes;
 
 use jiff::Timestamp;
 
-use crate::model::{ClaimPolicy, EphemeralKind, Node, NodeName, Overrides, PodName, Role, Rule};
-use crate::phrase::{Text, kubectl, list, text};
+use crate::model::{ClaimPolicy, Node, NodeName, Overrides, PodName, Role, Rule};
+use crate::phrase::{Text, kubectl, text};
 pub use crate::plan::Strategy;
 use crate::plan::{
     AppliedWhen, Check, Confirmation, CopyOptions, Effect, Goal, MemberIs, NextNode, NodeIs,
@@ -383,25 +383,15 @@ fn restart_notes(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<T
     eviction_notes(situation, member, situation.stop_notes(&member.row.pod))
 }
 
-/// Notes on lost emptyDir data, the PVC retention policy and closed sessions.
+/// Notes on the redundancy, the PVC retention policy and closed sessions.
 fn eviction_notes(
     situation: &Situation<'_>,
     member: &MemberVolumes<'_>,
     of_engine: Vec<Text>,
 ) -> Vec<Text> {
     let pod_name = &member.row.pod;
-    let volumes = situation.workload.template.ephemeral_volumes.iter();
-    let empty_dirs: Vec<&str> = volumes
-        .filter(|volume| volume.kind == EphemeralKind::EmptyDir)
-        .map(|volume| volume.name.as_str())
-        .collect();
-    let deleted = (!empty_dirs.is_empty()).then(|| {
-        let names = list(&empty_dirs);
-        text!("the data in emptyDir {names} is deleted with the pod")
-    });
-    let mut notes: Vec<Text> = deleted
+    let mut notes: Vec<Text> = of_engine
         .into_iter()
-        .chain(of_engine)
         .chain(crate::planner::parts::stop::redundancy_note(
             situation, pod_name, None,
         ))

@@ -2,7 +2,7 @@
 
 use super::{Destination, MemberVolumes, claims, fit, rebuild, switchover, target, unreachable};
 use crate::analyze::facts::PodState;
-use crate::model::{Code, EphemeralKind, NodeName, Objection, Pdb, Pod, PodName, Rule};
+use crate::model::{Code, NodeName, Objection, Pdb, Pod, PodName, Rule};
 use crate::phrase::{kubectl, text};
 use crate::plan::{Check, Goal, Plan, PodIs, Stage};
 use crate::planner::Situation;
@@ -58,9 +58,6 @@ pub(super) fn objections(
     }
 
     objections.extend(check_tolerations(situation, to, move_kind));
-    if !member.stays {
-        objections.extend(check_host_paths(situation));
-    }
 
     objections.extend(match to {
         Destination::Node(target) => target::objections(situation, member, target),
@@ -206,18 +203,6 @@ fn check_tolerations(
             .permanent("the pods tolerate the taint of a cordoned node")
             .requirement("the cordon must keep the member off its old node"),
     )
-}
-
-fn check_host_paths(situation: &Situation<'_>) -> Vec<Objection> {
-    let volumes = situation.workload.template.ephemeral_volumes.iter();
-    let paths = volumes.filter(|volume| volume.kind == EphemeralKind::HostPath);
-    paths
-        .map(|volume| {
-            Rule::Ephemeral
-                .permanent(format!("volume {} is a hostPath directory", volume.name))
-                .requirement("its data would stay on the old node")
-        })
-        .collect()
 }
 
 fn check_ready(member: &MemberVolumes<'_>) -> Option<Objection> {

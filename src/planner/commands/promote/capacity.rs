@@ -18,11 +18,14 @@ pub(super) fn note(situation: &Situation<'_>, primary: &PodName, pair: &Pair<'_>
     {
         return None;
     }
-    Some(text!(
-        "{primary} gets a volume of {} instead of {}",
-        describe(situation, pair.of_candidate),
-        describe(situation, pair.of_primary)
-    ))
+    Some(
+        text!(
+            "{primary} gets a volume of {} instead of {}",
+            describe(situation, pair.of_candidate),
+            describe(situation, pair.of_primary)
+        )
+        .essential(),
+    )
 }
 
 /// "10Gi (class fast, 2Gi free)"

@@ -24,7 +24,7 @@ pub(super) fn check(situation: &Situation<'_>, candidate: &PodName) -> Option<Ob
 /// A failover is not refused: no other candidate may have the newest data.
 pub(super) fn note(situation: &Situation<'_>, candidate: &PodName) -> Option<Text> {
     let shortage = describe(situation, candidate)?;
-    Some(text!("{shortage}: the new primary may stop at any time"))
+    Some(text!("{shortage}: the new primary may stop at any time").essential())
 }
 
 pub(super) fn is_full(situation: &Situation<'_>, member: &PodName) -> bool {

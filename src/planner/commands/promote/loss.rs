@@ -110,7 +110,7 @@ pub(super) fn announce(
         plan.interim_notes.push(text!(
             "the container of {from} may still run: what clients commit there until it stops is \
              not counted"
-        ));
+        ).essential());
     }
     plan.failed_at = failed_at(situation, failed);
     plan.accepted.extend(request.overrides.accept(objections)?);

@@ -264,6 +264,7 @@ fn left_out_note(situation: &Situation<'_>, replica: &PodName, to: &PodName) -> 
             &[replica, &situation.workload.meta.namespace]
         )
     )
+    .essential()
 }
 
 /// The note on a replica that can follow the new primary once it responds.
@@ -277,6 +278,7 @@ fn unreachable_note(situation: &Situation<'_>, replica: &PodName, to: &PodName) 
             &[&set.name, to, &set.namespace]
         )
     )
+    .essential()
 }
 
 /// Notes on the replicas outside the database, which only a failover manager would attach.

@@ -142,10 +142,13 @@ impl KeepPrimary {
                 .extend(pod_fence::rejoin_note(situation, &rival, to));
             // Unlike a failover, this plan promotes nobody: it need not wait until the node is off.
             if let Some(node) = failed_primary::silent_node(situation, &rival) {
-                plan.notes.push(text!(
-                    "power off node/{node}: if it is only cut off, {pod} accepts writes from \
+                plan.notes.push(
+                    text!(
+                        "power off node/{node}: if it is only cut off, {pod} accepts writes from \
                      connected clients"
-                ));
+                    )
+                    .essential(),
+                );
             }
         }
         let mut phases = vec![Phase::of(guarded(steps, to))];

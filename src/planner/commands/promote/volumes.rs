@@ -225,11 +225,14 @@ impl<'a> VolumeExchange<'a> {
         }
         let named = self.claims_with_named_directories();
         if !named.is_empty() {
-            notes.push(text!(
-                "do not delete {}: a new PVC of the same name gets the directory of the other \
+            notes.push(
+                text!(
+                    "do not delete {}: a new PVC of the same name gets the directory of the other \
                  member",
-                list(&named)
-            ));
+                    list(&named)
+                )
+                .essential(),
+            );
         }
         notes
     }

@@ -3,7 +3,7 @@
 use serde::Serialize;
 
 use super::Action;
-use crate::plan::{Plan, RestartKind, Summary};
+use crate::plan::{Account, Plan, RestartKind, Summary};
 use crate::planner::Situation;
 use crate::planner::parts::configuration::{CandidateRestart, restart_caveats, switchover_caveats};
 use crate::planner::parts::consumers::{self, NextLog};
@@ -13,6 +13,8 @@ use crate::planner::parts::stop::outage_note;
 #[derive(Clone, Serialize)]
 pub struct Cost {
     pub summary: Summary,
+    #[serde(skip)]
+    pub account: Account,
     pub caveats: Vec<String>,
     /// Continues the words "no undo".
     pub irreversible: &'static str,
@@ -25,25 +27,28 @@ pub fn cost_of_actions<'p>(
     actions: &[Action],
     plans: impl Iterator<Item = &'p Plan>,
 ) -> Option<Cost> {
-    let (mut summary, irreversible) = match kind {
-        _ if actions.contains(&Action::Expand) => (
-            Summary::promising("stays on its volumes"),
-            "not possible: volumes cannot shrink",
-        ),
+    let plans: Vec<&Plan> = plans.collect();
+    let account = Account::of(plans.iter().copied());
+    let irreversible = match kind {
+        _ if actions.contains(&Action::Expand) => "not possible: volumes cannot shrink",
         _ if !has_restart(actions) => return None,
-        RestartKind::Migration => (
-            Summary::promising("is copied while its member runs; no volume is deleted"),
-            "not after a restart; only another migration goes back",
-        ),
-        RestartKind::Rollout | RestartKind::Canary => (
-            data_after_restart(situation),
-            "not of a restart; --to-revision restores the template, not the data",
-        ),
-        RestartKind::Member | RestartKind::Database | RestartKind::Expansion => {
-            (data_after_restart(situation), "not of a restart")
+        RestartKind::Migration => "not after a restart; only another migration goes back",
+        RestartKind::Rollout | RestartKind::Canary => {
+            "not of a restart; --to-revision restores the template, not the data"
         }
+        RestartKind::Member | RestartKind::Database | RestartKind::Expansion => "not of a restart",
     };
 
+    let has_claims = situation
+        .database
+        .rows
+        .iter()
+        .any(|row| !row.claims.is_empty());
+    let mut summary = if !has_claims && situation.engine.copies.resync_empty_replica {
+        Summary::promising("each new pod resyncs from the primary")
+    } else {
+        Summary::promising(account.promise())
+    };
     // A short screen omits the summary of a switchover, which may have a warning.
     for plan in plans {
         summary.add_to_data(&plan.summary.data);
@@ -51,6 +56,7 @@ pub fn cost_of_actions<'p>(
     summary.clients = clients(situation, actions);
     Some(Cost {
         summary,
+        account,
         caveats: configuration_caveats(situation, actions),
         irreversible,
     })
@@ -60,17 +66,6 @@ fn has_restart(actions: &[Action]) -> bool {
     actions
         .iter()
         .any(|action| matches!(action, Action::Restart { .. }))
-}
-
-fn data_after_restart(situation: &Situation<'_>) -> Summary {
-    let rows = &situation.database.rows;
-    if rows.iter().any(|row| !row.claims.is_empty()) {
-        Summary::promising("every PVC is kept")
-    } else if situation.engine.copies.resync_empty_replica {
-        Summary::promising("each new pod resyncs from the primary")
-    } else {
-        Summary::of_data("no member has a PVC")
-    }
 }
 
 fn clients(situation: &Situation<'_>, actions: &[Action]) -> String {

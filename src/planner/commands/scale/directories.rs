@@ -11,15 +11,10 @@ pub(super) fn check_deletion(situation: &Situation<'_>, member: &PodName) -> Vec
     for name in claim_names(situation, member) {
         if let Some((_, volume)) = snapshot.volume_of(situation.workload, &name)
             && volume.reclaim_policy != "Retain"
-            && let Some(other) = snapshot
-                .volumes
-                .iter()
-                .find(|other| volume.shares_location_with(other))
+            && let Some(objection) =
+                volume.check_erasable(&format!("pvc/{name}"), &snapshot.volumes)
         {
-            found.push(Rule::SharedLocation.permanent(format!(
-                "deleting pvc/{name} would erase pv/{} too: both are at {}",
-                other.meta.name, other.location
-            )));
+            found.push(objection);
         } else {
             found.extend(check_directory_free(situation, &name));
         }

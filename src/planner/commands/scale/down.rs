@@ -528,7 +528,7 @@ pub(in crate::planner) fn claim_deletion_note(claim: &RowClaim, node: Option<&No
         None if claim.volume.is_some() => ", and possibly its PV and all data",
         None => "",
     };
-    text!("deletes {}{volume}", describe_claim(claim, node))
+    text!("deletes {}{volume}", describe_claim(claim, node)).essential()
 }
 
 fn describe_claim(claim: &RowClaim, node: Option<&NodeName>) -> String {

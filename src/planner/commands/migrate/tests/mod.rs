@@ -9,8 +9,8 @@ mod rebuild;
 use super::{Cleanup, Migrate, cleanup, migrate};
 use crate::analyze::tests::build::{Change, GIB, TestCluster, mk_node, mk_pdb, mk_pod, mk_volume};
 use crate::model::{
-    Allow, EphemeralKind, EphemeralVolume, NodeName, Overrides, OwnerReference, PodName,
-    RETAINED_LABEL, Resource, StorageClass, Taint, Toleration, UpdateStrategy, Verdict,
+    Allow, NodeName, Overrides, OwnerReference, PodName, RETAINED_LABEL, Resource, StorageClass,
+    Taint, Toleration, UpdateStrategy, Verdict,
 };
 use crate::plan::{Effect, Plan, RunId, Undo};
 use crate::planner::runs::checks;
@@ -205,7 +205,7 @@ fn the_new_volume_has_the_largest_of_all_requested_sizes() {
 
 #[test]
 fn each_reason_to_refuse_has_its_code() {
-    let cases: [(&str, Change); 18] = [
+    let cases: [(&str, Change); 17] = [
         ("unsupported", |cluster| {
             cluster.claim(2).volume_mode = "Block".to_owned();
         }),
@@ -235,13 +235,6 @@ fn each_reason_to_refuse_has_its_code() {
                 partition: 1,
                 max_unavailable: None,
             };
-        }),
-        ("ephemeral", |cluster| {
-            let volume = EphemeralVolume {
-                name: "cache".to_owned(),
-                kind: EphemeralKind::HostPath,
-            };
-            cluster.set().template.ephemeral_volumes = vec![volume];
         }),
         ("pdb", |cluster| {
             cluster.snapshot.pdbs.push(mk_pdb("second", 1));

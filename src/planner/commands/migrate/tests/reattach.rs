@@ -7,9 +7,9 @@ use crate::analyze::tests::build::{
     requirement,
 };
 use crate::model::{
-    Allow, AntiAffinityTerm, Attachment, ClaimTemplate, CsiDriver, CsiNode, EphemeralKind,
-    EphemeralVolume, Meta, Namespace, Node, NodeName, NodeTerm, Overrides, Resource, Selector,
-    Taint, Toleration, UpdateStrategy, Volume, ZONE_LABEL,
+    Allow, AntiAffinityTerm, Attachment, ClaimTemplate, CsiDriver, CsiNode, Meta, Namespace, Node,
+    NodeName, NodeTerm, Overrides, Resource, Selector, Taint, Toleration, UpdateStrategy, Volume,
+    ZONE_LABEL,
 };
 use crate::phrase::Text;
 use crate::plan::{
@@ -242,7 +242,7 @@ fn the_limits_of_a_copy_do_not_matter_if_volumes_are_reattached() {
 
 #[test]
 fn each_reason_to_refuse_is_named() {
-    let cases: [(&str, Change); 14] = [
+    let cases: [(&str, Change); 13] = [
         ("claim: pvc/data-db-2 is Pending", |cluster| {
             cluster.claim(2).phase = "Pending".to_owned();
         }),
@@ -255,16 +255,6 @@ fn each_reason_to_refuse_is_named() {
         ("volume: pv/pv-2 is a hostPath directory", |cluster| {
             cluster.volume(2).source = "hostPath".to_owned();
         }),
-        (
-            "ephemeral: volume cache is a hostPath directory",
-            |cluster| {
-                let volume = EphemeralVolume {
-                    name: "cache".to_owned(),
-                    kind: EphemeralKind::HostPath,
-                };
-                cluster.set().template.ephemeral_volumes = vec![volume];
-            },
-        ),
         (
             "fence: the pods tolerate the taint of a cordoned node",
             |cluster| {

@@ -8,7 +8,7 @@ mod fit;
 
 use super::{Action, Restart, Schedule};
 use crate::model::{Claim, ClaimTemplate, Objection, PodName, Rule};
-use crate::phrase::{Text, kubectl, list, quantity, text};
+use crate::phrase::{Text, few, kubectl, list, quantity, text};
 use crate::plan::{RestartKind, StorageChange};
 use crate::planner::Situation;
 use crate::planner::parts::objections::{
@@ -94,6 +94,72 @@ pub(in crate::planner) fn needs_copy(
     claim_of(situation, storage, member).is_some_and(|claim| !is_changed(storage, claim))
 }
 
+/// The PVCs of the template that do not have the new class and size, orphaned ones included.
+fn unchanged_claims(situation: &Situation<'_>, storage: &StorageChange) -> Vec<String> {
+    let members = members(situation);
+    let mut claims: Vec<&Claim> = members
+        .iter()
+        .filter_map(|member| claim_of(situation, storage, member))
+        .collect();
+    claims.extend(orphaned_claims(situation, storage));
+    // The request counts, because a file system without a pod grows only at its next mount.
+    claims.retain(|claim| {
+        !storage
+            .volume
+            .is_met(claim.requested_bytes, claim.class.as_ref())
+    });
+    let names = claims
+        .iter()
+        .map(|claim| format!("pvc/{}", claim.meta.name));
+    names.collect()
+}
+
+/// What the PVCs and their template have now, as the cluster shows it.
+pub fn storage_state(situation: &Situation<'_>, storage: &StorageChange) -> Text {
+    let has_template = template(situation, storage).is_some_and(|found| {
+        storage
+            .volume
+            .is_met(found.size_bytes, found.class.as_ref())
+    });
+    let template = if has_template {
+        " and their template"
+    } else {
+        ""
+    };
+    let whose = if situation.statefulsets().count() > 1 {
+        format!(" of statefulset/{}", storage.set)
+    } else {
+        String::new()
+    };
+    let unchanged = unchanged_claims(situation, storage);
+    let exceptions = if unchanged.is_empty() {
+        String::new()
+    } else {
+        format!(", except {}", few(&unchanged))
+    };
+    text!(
+        "the PVCs{whose}{template} have {}{exceptions}",
+        storage.volume
+    )
+}
+
+/// Without members, a migration would change only the template, and leave all data where it is.
+fn check_nothing_to_copy(situation: &Situation<'_>, storage: &StorageChange) -> Option<Objection> {
+    let unchanged = unchanged_claims(situation, storage);
+    if unchanged.is_empty() {
+        return None;
+    }
+    let reason = format!(
+        "{} has no member, so {} would not be copied",
+        situation.workload.display(),
+        few(&unchanged)
+    );
+    let objection = Rule::NotReady
+        .permanent(reason)
+        .requirement("a volume is copied while its member runs");
+    Some(objection.fix("scale it to its former number of replicas first"))
+}
+
 /// Lists the remaining actions; `pod_actions` returns those for the members that must restart.
 pub(in crate::planner) fn outline(
     situation: &Situation<'_>,
@@ -112,6 +178,9 @@ pub(in crate::planner) fn outline(
     }));
     if is_expansion {
         objections.extend(expansion::objections(situation, storage));
+    }
+    if !is_expansion && situation.workload.replicas == 0 {
+        objections.extend(check_nothing_to_copy(situation, storage));
     }
     if recreates {
         for mut objection in check_recreatable(situation) {

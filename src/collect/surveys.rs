@@ -1,0 +1,117 @@
+//! Looks at the files of the members: from inside their containers, and through the kubelet where
+//! that fails.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures_util::stream::{self, StreamExt};
+
+use super::members::{KUBELET_TIMEOUT, MAX_CONCURRENT_KUBELETS, members};
+use super::probes::{PendingProbe, is_node_down, send_probes};
+use super::{Probing, ReadRequest};
+use crate::analyze::facts::places::own_containers;
+use crate::cluster::Cluster;
+use crate::engine::survey;
+use crate::engines;
+use crate::model::{ContainerSpec, Pod, Snapshot, Survey, Workload};
+
+/// Adds a [`Survey`] of each member. What cannot be read is missing in it.
+pub async fn survey_members(cluster: &Cluster, request: &ReadRequest, snapshot: &mut Snapshot) {
+    let (Probing::Within(timeout) | Probing::Repeatedly(timeout)) = request.probe else {
+        return;
+    };
+    let once = ReadRequest {
+        probe: Probing::Within(timeout),
+        ..request.clone()
+    };
+
+    // An output has its pod, but not its container, so each round has one container of a pod.
+    let mut surveys = BTreeMap::new();
+    let mut rounds: Vec<Vec<PendingProbe>> = Vec::new();
+    for (set, pod) in members(snapshot) {
+        let survey = Survey {
+            pod_uid: pod.meta.uid.clone(),
+            ..Survey::default()
+        };
+        surveys.insert(pod.meta.uid.clone(), survey);
+        if is_node_down(snapshot, pod) {
+            continue;
+        }
+        for (round, container) in containers_to_survey(request, set, pod).iter().enumerate() {
+            if round == rounds.len() {
+                rounds.push(Vec::new());
+            }
+            let probe = survey::probe(pod, container);
+            rounds[round].push(PendingProbe::new(snapshot, pod, probe));
+        }
+    }
+    for round in rounds {
+        let answers = Box::pin(send_probes(cluster, &once, round.clone())).await;
+        for query in round {
+            if let Some(output) = answers.probes.iter().find(|one| query.has_output(one))
+                && let Some(mounts) = survey::parse(&output.answer)
+                && let Some(survey) = surveys.get_mut(&query.pod.meta.uid)
+            {
+                survey.mounts.insert(query.probe.container, mounts);
+            }
+        }
+    }
+
+    let mut surveys: Vec<Survey> = surveys.into_values().collect();
+    ask_kubelets(cluster, snapshot, &mut surveys).await;
+    snapshot.surveys = surveys;
+}
+
+/// The server's container, and each other one that adds a volume.
+fn containers_to_survey<'p>(
+    request: &ReadRequest,
+    set: &Workload,
+    pod: &'p Pod,
+) -> Vec<&'p ContainerSpec> {
+    let (engine, _) = engines::recognise(set, request.engine.as_deref());
+    let server = engines::container(engine, set, pod, request.container.as_deref());
+    let mut containers = own_containers(set, pod, server.as_ref());
+
+    let mut covered = BTreeSet::new();
+    let mut is_server = true;
+    containers.retain(|container| {
+        let mut is_needed = std::mem::take(&mut is_server);
+        if !pod.runs(&container.name) {
+            return false;
+        }
+        for (volume, _) in container.writable_mounts() {
+            if pod.has_claim_volume(volume) || pod.ephemeral_volume(volume).is_some() {
+                is_needed |= covered.insert(volume);
+            }
+        }
+        is_needed
+    });
+    containers
+}
+
+/// Adds the kubelet's view of the pods that have an ephemeral volume, and a container that could
+/// not be read. Without the permission for `nodes/proxy`, those volumes stay unknown.
+async fn ask_kubelets(cluster: &Cluster, snapshot: &Snapshot, surveys: &mut [Survey]) {
+    let mut nodes = BTreeSet::new();
+    for (_, pod) in members(snapshot) {
+        let survey = surveys.iter().find(|one| one.pod_uid == pod.meta.uid);
+        let is_unread = |container: &ContainerSpec| {
+            let mut mounts = container.writable_mounts();
+            mounts.any(|(volume, _)| pod.ephemeral_volume(volume).is_some())
+                && survey.is_none_or(|survey| !survey.mounts.contains_key(&container.name))
+        };
+        if pod.containers.iter().any(is_unread) && !is_node_down(snapshot, pod) {
+            nodes.extend(&pod.node);
+        }
+    }
+
+    let answers: Vec<_> = stream::iter(nodes)
+        .map(|node| tokio::time::timeout(KUBELET_TIMEOUT, cluster.volume_files(node)))
+        .buffer_unordered(MAX_CONCURRENT_KUBELETS)
+        .collect()
+        .await;
+    for (pod_uid, volumes) in answers.into_iter().flatten().flatten().flatten() {
+        if let Some(survey) = surveys.iter_mut().find(|one| one.pod_uid == pod_uid) {
+            survey.volumes = volumes;
+        }
+    }
+}

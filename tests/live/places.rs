@@ -1,0 +1,112 @@
+//! What the plugin sees of the files beside a PVC, in real containers and through a real kubelet.
+
+use crate::support::{Namespace, eventually, plain_set, proves};
+
+/// MariaDB with its PVC where another image has its data.
+const MISPLACED: &str = "
+apiVersion: apps/v1
+kind: StatefulSet
+metadata: {name: db}
+spec:
+  serviceName: db
+  selector: {matchLabels: {app: db}}
+  template:
+    metadata: {labels: {app: db}}
+    spec:
+      containers:
+      - name: mariadb
+        image: docker.io/library/mariadb:10.11
+        imagePullPolicy: Never
+        env: [{name: MARIADB_ROOT_PASSWORD, value: not-a-secret}]
+        readinessProbe: {tcpSocket: {port: 3306}, periodSeconds: 2}
+        volumeMounts: [{name: data, mountPath: /bitnami/mariadb}]
+  volumeClaimTemplates:
+  - metadata: {name: data}
+    spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}
+";
+
+/// One member with an empty PVC inside an emptyDir, and an emptyDir that an init container fills.
+fn with_empty_dirs(name: &str) -> String {
+    let mounts = "
+            - {name: store, mountPath: /store}
+            - {name: data, mountPath: /store/pvc}
+            - {name: rendered, mountPath: /rendered}
+      initContainers:
+        - name: render
+          image: docker.io/library/busybox:1
+          imagePullPolicy: Never
+          command: [sh, -c, 'hostname >/rendered/name']
+          volumeMounts: [{name: rendered, mountPath: /rendered}]
+      volumes: [{name: store, emptyDir: {}}, {name: rendered, emptyDir: {}}]";
+    plain_set(name, 1, "").replace(" [{name: data, mountPath: /data}]", mounts)
+}
+
+/// The screen of a command with this exit code, in one line.
+#[track_caller]
+fn screen(namespace: &Namespace, line: &str, code: i32) -> String {
+    let result = namespace.stateful(&line.split(' ').collect::<Vec<_>>());
+    assert_eq!(result.code, code, "{result:?}");
+    let combined = result.combined();
+    combined.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+#[track_caller]
+fn assert_shows(namespace: &Namespace, line: &str, code: i32, text: &str) {
+    let shown = screen(namespace, line, code);
+    assert!(shown.contains(text), "{shown}");
+}
+
+#[test]
+fn data_beside_a_pvc_is_found_without_a_login_and_without_a_shell() {
+    let namespace = Namespace::new("places");
+    let without_shell = with_empty_dirs("bare").replace(
+        "command: [sh, -c, 'trap",
+        "env: [{name: PATH, value: /nowhere}]\n          \
+         command: [/bin/sh, -c, 'PATH=/bin; head -c 3000000 /dev/urandom >/store/file; trap",
+    );
+    namespace.apply(&without_shell);
+    namespace.apply(MISPLACED);
+    namespace.start(&with_empty_dirs("app"), "app", 1);
+    let sh = |script| namespace.exec("app-0", &["sh", "-c", script]).ok();
+
+    assert_shows(&namespace, "restart app --dry-run", 0, "every PVC is kept");
+    proves("an empty emptyDir, and one that an init container fills, are scratch space");
+
+    sh("echo 1 >/store/id; mkdir /state; echo 2 >/state/id; echo 3 >/tmp/id");
+    let node = namespace.field("pod/app-0", "{.spec.nodeName}");
+    for line in ["restart app --yes", &format!("drain {node} --dry-run")] {
+        let refused = screen(&namespace, line, 4);
+        for place in ["emptyDir store (", "container main ("] {
+            assert!(refused.contains(place), "{refused}");
+        }
+    }
+    assert_eq!(sh("cat /store/id").trim(), "1");
+    proves("files in an emptyDir and in the layer of a container are not deleted");
+
+    sh("echo 4 >/store/pvc/dump.rdb");
+    assert_shows(&namespace, "restart app --dry-run", 0, "every PVC is kept");
+    sh("sleep 600 3<>/store/id >/dev/null 2>&1 &");
+    assert_shows(&namespace, "restart app --dry-run", 4, "emptyDir store (");
+    let accepted = "restart app --yes --allow data-loss";
+    assert_shows(&namespace, accepted, 0, "LOST with the pod: emptyDir store");
+    assert_eq!(sh("cat /store/pvc/dump.rdb; ls /store").trim(), "4\npvc");
+    proves("beside a PVC in use, only an open file counts, and the plan names what is lost");
+
+    namespace.wait_for_ready_pods("db", 1);
+    let rotate = "mariadb -uroot -pnot-a-secret -h127.0.0.1 -e \"ALTER USER IF EXISTS \
+                  root@localhost IDENTIFIED BY 'rotated', root@'%' IDENTIFIED BY 'rotated'\"";
+    namespace.exec("db-0", &["sh", "-c", rotate]).ok();
+    let role = &namespace.report("db", &[])["rows"][0]["role"];
+    assert!(role["unknown"].is_string(), "{role}");
+    assert_shows(&namespace, "restart db-0 --yes", 4, "db-0 would lose");
+    proves("a database whose login is rejected keeps the data beside its PVC");
+
+    eventually("the kubelet's measurement", || {
+        let result = namespace.stateful(&["restart", "bare", "--dry-run"]);
+        if result.code == 4 && result.combined().contains("emptyDir store (2.") {
+            return Ok(());
+        }
+        Err(result.combined())
+    });
+    proves("without a shell, the kubelet measures an emptyDir");
+}
