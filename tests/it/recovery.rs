@@ -437,7 +437,7 @@ async fn sweep(
 }
 
 /// The effects that need no scenario.
-const NOT_SIMULATED: [&str; 10] = [
+const NOT_SIMULATED: [&str; 11] = [
     // The simulation has no revisions and no CSI drivers: `tests/scenes` has these.
     "FreezeRollout",
     "SetTemplate",
@@ -455,6 +455,7 @@ const NOT_SIMULATED: [&str; 10] = [
     "Poolers",
     // `tests/scenes/early_route.rs` kills runs whose route is open.
     "EarlyRoute",
+    // No planner makes it.
     "FormerTaint",
 ];
 
