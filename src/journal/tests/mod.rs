@@ -170,7 +170,7 @@ fn a_renamed_or_newly_required_field_is_found_but_no_renamed_type() {
     #[derive(JsonSchema)]
     enum Before {
         Hold { held: bool },
-        Nested(Box<Before>),
+        Nested(Box<Self>),
     }
     #[derive(JsonSchema)]
     enum Same {
@@ -178,18 +178,18 @@ fn a_renamed_or_newly_required_field_is_found_but_no_renamed_type() {
         Hold {
             held: bool,
         },
-        Nested(Box<Same>),
+        Nested(Box<Self>),
     }
     #[derive(JsonSchema)]
     enum Extended {
         Hold { held: bool, why: Option<String> },
-        Nested(Box<Extended>),
+        Nested(Box<Self>),
         Release { member: String },
     }
     #[derive(JsonSchema)]
     enum Renamed {
         Hold { frozen: bool },
-        Nested(Box<Renamed>),
+        Nested(Box<Self>),
     }
 
     let before = Shape::of::<Vec<Before>>();

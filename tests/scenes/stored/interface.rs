@@ -110,7 +110,7 @@ impl Facts {
                     .entry(path.to_owned())
                     .or_default()
                     .push(value.to_owned());
-            } else if !path.ends_with(".code") && !path.ends_with(".check") {
+            } else if !matches!(path.rsplit('.').next(), Some("code" | "check")) {
                 self.add(word, format!("is a value of {document}{path}"));
             } else if document == "diff" {
                 self.add(word, "is a code of diff");
