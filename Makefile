@@ -44,7 +44,7 @@ test-all: root ## the same with all script and live tests; PART=1/7 to PART=7/7:
 
 SEED := # from the command line only
 ROUNDS := 14
-soak: root ## random jobs with random faults, 15 in each round; SEED=N: from that seed on, instead of a new one; ROUNDS=N
+soak: root ## random jobs with random faults and blind spots, 36 in each round; SEED=N: from that seed on, instead of a new one; ROUNDS=N
 	@tests/soak $(ROUNDS) $(SEED)
 
 bench: ## measure the plugin against kubectl and the engines' own tools: 30,000 pods, probes, scale-downs, switchovers, migrations

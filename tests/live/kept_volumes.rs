@@ -26,7 +26,7 @@ fn redis_cli(namespace: &Namespace, pod: &str, command: &str) -> String {
 }
 
 /// The replicas are writable, and their binary logs lack what they replicate.
-fn mariadb_chart() -> String {
+pub(crate) fn mariadb_chart() -> String {
     let changes = [
         ("then set -- --read-only; fi;", "then :; fi;"),
         (" --log-slave-updates --gtid-strict-mode=ON", ""),

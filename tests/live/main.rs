@@ -81,6 +81,7 @@ mod rollout;
 mod scale_down;
 mod sequences;
 mod soak;
+mod soak_data;
 mod storage;
 mod thought;
 mod troubles;

@@ -109,7 +109,7 @@ struct World {
     conditions: &'static str,
 }
 
-fn choose<T: Copy>(random: &mut Rng, options: &[T]) -> T {
+pub(crate) fn choose<T: Copy>(random: &mut Rng, options: &[T]) -> T {
     options[random.usize(..options.len())]
 }
 
@@ -472,11 +472,14 @@ impl Soak<'_> {
     }
 }
 
-/// Runs the seed that is `offset` after `KUBECTL_STATEFUL_SEED`.
+/// The seed that is `offset` after `KUBECTL_STATEFUL_SEED`.
+pub(crate) fn seed_at(offset: u64) -> u64 {
+    let first = std::env::var("KUBECTL_STATEFUL_SEED");
+    first.map_or(0, |seed| seed.parse().expect("a number")) + offset
+}
+
 fn soak(offset: u64) {
-    let first =
-        std::env::var("KUBECTL_STATEFUL_SEED").map_or(0, |seed| seed.parse().expect("a number"));
-    let seed = first + offset;
+    let seed = seed_at(offset);
     let mut random = Rng::with_seed(seed);
     let world = World::draw(&mut random);
     println!("seed {seed}: {world:?}");

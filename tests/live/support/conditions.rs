@@ -32,7 +32,7 @@ struct Exemption {
 
 const EXEMPTIONS: &[Exemption] = &[
     Exemption {
-        tests: "db-soak-as-admin maria-soak-as-admin my-soak-as-admin redis-soak-as-admin",
+        tests: "db-soak-as-admin maria-soak-as-admin my-soak-as-admin redis-soak-as-admin data-*",
         from: &[
             Condition::Roles,
             Condition::Restricted,

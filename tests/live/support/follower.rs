@@ -168,9 +168,16 @@ impl Namespace {
     /// members are ready and no problem is left. Fails on a dead end.
     #[track_caller]
     pub(crate) fn recover(&self, set: &str) {
+        self.recover_despite(set, &[]);
+    }
+
+    /// The same for an installation that always has these findings.
+    #[track_caller]
+    pub(crate) fn recover_despite(&self, set: &str, lasting: &[&str]) {
         let mut hinted = None;
         for _ in 0..MAX_RECOVERY_COMMANDS {
-            let Some(line) = hinted.take().or_else(|| self.next_recovery_command(set)) else {
+            let next = || self.next_recovery_command(set, lasting);
+            let Some(line) = hinted.take().or_else(next) else {
                 return;
             };
             let result = self.try_line(&line);
@@ -266,12 +273,13 @@ impl Namespace {
 
     /// `None` once the database is healthy.
     #[track_caller]
-    fn next_recovery_command(&self, set: &str) -> Option<String> {
+    fn next_recovery_command(&self, set: &str, lasting: &[&str]) -> Option<String> {
         let began = Instant::now();
         eventually("a healthy database, or a command", || {
             let mut report = self.try_report(set, &[])?;
             let found = report["findings"].as_array_mut().expect("findings");
-            found.retain(|finding| !UNRELATED.iter().any(|code| finding["code"] == *code));
+            let ignored = [UNRELATED, lasting].concat();
+            found.retain(|finding| !ignored.iter().any(|code| finding["code"] == *code));
             let is_ready = report["head"]["ready"] == report["head"]["replicas"];
             if is_ready && problems(&report).next().is_none() {
                 return Ok(None);

@@ -155,7 +155,9 @@ pub(crate) fn command(program: &str) -> Command {
         std::env::var_os("KUBECONFIG").is_some(),
         "no cluster: run these tests with `tests/live/run`"
     );
-    let plugin = PathBuf::from(env!("CARGO_BIN_EXE_kubectl-stateful"));
+    // Another build shows that a test fails without a safeguard.
+    let plugin = std::env::var_os("KUBECTL_STATEFUL_PROGRAM");
+    let plugin = PathBuf::from(plugin.unwrap_or(env!("CARGO_BIN_EXE_kubectl-stateful").into()));
     let mut path = vec![plugin.parent().expect("a folder").to_owned()];
     path.extend(std::env::split_paths(
         &std::env::var_os("PATH").unwrap_or_default(),
