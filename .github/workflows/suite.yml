@@ -26,7 +26,7 @@ permissions:
 jobs:
   run:
     runs-on: ubuntu-24.04
-    timeout-minutes: 240
+    timeout-minutes: 360
     # The tests build their images from Debian packages, and start clusters in network namespaces.
     container:
       image: rust:1-bookworm

@@ -92,7 +92,12 @@ fn files_of(stats: VolumeStats) -> Option<(String, Files)> {
         FilesKind::Written
     };
     let bytes = Some(bytes);
-    Some((stats.name, Files { kind, bytes }))
+    let files = Files {
+        kind,
+        bytes,
+        are_all_new: false,
+    };
+    Some((stats.name, files))
 }
 
 /// Converts the statistics of a pod. If the kubelet omits a number, the usage of that volume is

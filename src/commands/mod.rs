@@ -82,11 +82,11 @@ pub enum PluginCommand {
     Report(report::Args),
     /// Show what new manifests would do to the running databases
     Diff(diff::Args),
-    /// Remove members without losing data, each drained first
+    /// Remove members in order, each drained first
     ScaleDown(scale_down::Args),
     /// Add members, each in sync before the next
     ScaleUp(scale_up::Args),
-    /// Change the primary: a switchover without loss, or a failover
+    /// Change the primary: a planned switchover, or a failover
     #[command(aliases = ["switchover", "failover"])]
     Promote(promote::Args),
     /// Move members with their data to another node, class or size

@@ -37,6 +37,11 @@ pub trait Recovery {
     /// acknowledged.
     fn includes(&self, one: &str, other: &str) -> bool;
 
+    /// What the start of a cluster may discard although the newest member has it.
+    fn discards(&self) -> Option<&'static str> {
+        None
+    }
+
     /// How the newest member starts the cluster. `running` are the other survivors whose servers
     /// keep running.
     ///

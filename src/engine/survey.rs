@@ -36,6 +36,7 @@ pub(crate) fn parse(answer: &Answer) -> Option<BTreeMap<String, Files>> {
 
     let mut mounts: BTreeMap<String, Files> = BTreeMap::new();
     let mut open_files = Vec::new();
+    let mut new_volumes = Vec::new();
     for line in stdout.strip_suffix("end\n")?.lines() {
         let (word, rest) = line.split_once(' ')?;
         let (size, path) = rest.split_once(' ')?;
@@ -48,10 +49,19 @@ pub(crate) fn parse(answer: &Answer) -> Option<BTreeMap<String, Files>> {
                 open_files.push(Path::new(path));
                 continue;
             }
+            "new" => {
+                new_volumes.push(path);
+                continue;
+            }
             _ => return None,
         };
         let bytes = size.parse().ok().map(|size: u64| size.saturating_mul(1024));
-        mounts.insert(path.to_owned(), Files { kind, bytes });
+        let files = Files {
+            kind,
+            bytes,
+            are_all_new: new_volumes.contains(&path),
+        };
+        mounts.insert(path.to_owned(), files);
     }
 
     // The kernel's own file systems are not listed.

@@ -1,5 +1,5 @@
-# Prints what each writable mount of this container holds, as `KIND KIBIBYTES PATH`, and as
-# `open - FILE` the files that are open for reading and writing. It prints no content.
+# Prints what each writable mount of this container holds, as `KIND KIBIBYTES PATH`, as `open - FILE` the files that are open
+# for reading and writing, and as `new - PATH` the lasting volumes without a file from before this container. It prints no content.
 # The arguments are the mount paths of the volumes that outlast the pod.
 for program in find du head ls; do
   command -v "$program" >/dev/null || no_client "$program: not found"
@@ -55,26 +55,45 @@ survey_volume() {
   size=${size%%[!0-9]*}
 }
 
-# Such a volume may be large, so the search ends near its top.
-survey_lasting_volume() {
-  size=
-  if prints without_errors find "$1" -maxdepth 4 -type f -newer "$start"; then
-    kind=written is_in_use=yes
-  elif prints without_errors find "$1" -type f; then
-    kind=old
-  else
-    kind=none
-  fi
-}
-
-survey_layer() {
-  size=$(find_in_layer -exec du -k {} + | head -n 2000 | {
+# Adds up the first lines of `du -k`, and prints nothing if there is none.
+sum_sizes() {
+  head -n 2000 | {
     sum=
     while read -r kibibytes _; do
       case $kibibytes in '' | *[!0-9]*) ;; *) sum=$((${sum:-0} + kibibytes)) ;; esac
     done
     echo "$sum"
-  })
+  }
+}
+
+# Whether the paths on the input are few, and none is older than the container. `find -newer` cannot
+# tell that: BusyBox compares whole seconds.
+are_all_new() {
+  count=0
+  while read -r file; do
+    count=$((count + 1))
+    # shellcheck disable=SC3013 # dash, bash and BusyBox have it
+    if [ $count = 2000 ] || [ "$start" -nt "$file" ]; then return 1; fi
+  done
+}
+
+# Such a volume may be large, so the search ends near its top, and only its first files are measured.
+survey_lasting_volume() {
+  size=$(without_errors find "$1" -type f -exec du -k {} + | sum_sizes)
+  if prints without_errors find "$1" -maxdepth 4 -type f -newer "$start"; then
+    kind=written is_in_use=yes
+  elif [ -n "$size" ]; then
+    kind=old
+  else
+    kind=none
+  fi
+  if without_errors find "$1" -name lost+found -prune -o -type f -size +0 -print | are_all_new; then
+    printf 'new - %s\n' "$1"
+  fi
+}
+
+survey_layer() {
+  size=$(find_in_layer -exec du -k {} + | sum_sizes)
   if [ -z "$size" ]; then
     kind=none
   elif prints of_database find_in_layer; then

@@ -176,10 +176,27 @@ impl<'a> LiveCluster<'a> {
 
     async fn read(&self, reads: RequiredReads) -> Result<Snapshot, ClusterError> {
         let request = self.read_request(reads);
+        let mut snapshot = Box::pin(self.read_without_files(&request, reads)).await?;
+        if reads.files {
+            Box::pin(collect::survey_members(
+                self.cluster,
+                &request,
+                &mut snapshot,
+            ))
+            .await;
+        }
+        Ok(snapshot)
+    }
+
+    async fn read_without_files(
+        &self,
+        request: &ReadRequest,
+        reads: RequiredReads,
+    ) -> Result<Snapshot, ClusterError> {
         if !reads.everything {
             let earlier = self.earlier.borrow().clone();
             let now = (self.now)();
-            let reading = collect::read_part(self.cluster, &request, reads, earlier.as_ref(), now);
+            let reading = collect::read_part(self.cluster, request, reads, earlier.as_ref(), now);
             let snapshot = Box::pin(reading).await?;
             if earlier.is_some() && (reads.pods || reads.members) {
                 self.earlier.replace(Some(snapshot.clone()));
@@ -188,9 +205,9 @@ impl<'a> LiveCluster<'a> {
         }
 
         let mut collected =
-            collect::read_cluster(self.cluster, &request, Keep::Nothing, (self.now)(), &|_| ())
+            collect::read_cluster(self.cluster, request, Keep::Nothing, (self.now)(), &|_| ())
                 .await?;
-        collect::probe_members(self.cluster, &request, &mut collected, &|_| ()).await;
+        collect::probe_members(self.cluster, request, &mut collected, &|_| ()).await;
         collect::require_examinable(&collected.snapshot)?;
         if reads.data_loss
             && let Some((pod, probe)) = planner::data_loss_probe(self.plan, &collected.snapshot)

@@ -24,7 +24,10 @@ pub struct Survey {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Files {
     pub kind: FilesKind,
+    /// Of a PVC, only its first files are measured.
     pub bytes: Option<u64>,
+    /// Whether a PVC is known to have no file that is older than the container.
+    pub are_all_new: bool,
 }
 
 /// The evidence that files are data, from the weakest to the strongest.
@@ -70,6 +73,8 @@ pub enum PlaceKind {
     ImageVolume,
     /// The writable layer of a container.
     Container,
+    /// A table whose rows are only in the memory of its server.
+    MemoryTable,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -94,6 +99,7 @@ impl DataPlace {
             PlaceKind::HostPath | PlaceKind::PinnedHostPath => "hostPath",
             PlaceKind::ImageVolume => "image volume",
             PlaceKind::Container => "container",
+            PlaceKind::MemoryTable => "MEMORY table",
         };
         format!("{kind} {}", self.name)
     }

@@ -201,6 +201,7 @@ rules! {
     EmptyPrimary allow DataLoss: "it must start with all data; replicas would discard theirs";
     AllData allow DataLoss: "at least one member must keep the data";
     Ephemeral allow DataLoss: "only the data on PVCs outlasts a pod";
+    DataPlace allow DataLoss: "a new pod must find the data of the old one";
 
     // Volumes and nodes
     Claim: "the PVC must be Bound";

@@ -221,7 +221,7 @@ impl Account {
                 .permanent(reason)
                 .about(member.clone())
                 .fix(format!(
-                    "move that data to a PVC; if it is not needed, list its volume or mount path \
+                    "move that data to a PVC; if it is not needed, list its name or mount path \
                      in the annotation {SCRATCH_ANNOTATION} of the StatefulSet"
                 ))
         };
@@ -307,7 +307,8 @@ fn ends(plan: &Plan, fates: &[Fate<'_>], place: &DataPlace) -> bool {
         | PlaceKind::EmptyDir
         | PlaceKind::EphemeralVolume
         | PlaceKind::ImageVolume
-        | PlaceKind::Container => true,
+        | PlaceKind::Container
+        | PlaceKind::MemoryTable => true,
     };
     may_leave_node && ends_pod(plan, fates, &place.member)
 }
@@ -412,6 +413,7 @@ fn risk_to_data(rule: Rule) -> Option<&'static str> {
         Rule::AllData => "all data is LOST, on all members",
         Rule::EmptyPrimary => "all data may be LOST: the primary may start without it",
         Rule::Ephemeral => "all data outside of PVCs is LOST with its pod",
+        Rule::DataPlace => "clients LOSE the data that the new template does not use",
         Rule::Restored => "all writes since the copy are LOST",
         Rule::Unlogged => "the rows of all unlogged tables are LOST",
         Rule::MissingTables => "clients LOSE the tables that the candidate lacks",

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::{BoundVolume, ObjectRef, Relocation, WorkloadRef};
-use crate::model::{AddressList, NodeName, PodName};
+use crate::model::{AddressList, NodeName, PodName, Uid};
 
 /// A condition that a step requires or waits for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -168,6 +168,8 @@ pub enum MemberIs {
     /// Not known to have started with a new database: it has this identifier, if any, and has
     /// created no data directory beside an older one.
     WithItsData { system_id: Option<String> },
+    /// Not known to have lost the files on its PVCs, which had this size in its earlier pod.
+    WithItsFiles { bytes: u64, earlier_pod: Uid },
     /// Without client sessions, or not responding.
     WithoutClients,
 }

@@ -32,6 +32,8 @@ pub struct RequiredReads {
     pub helper_pods: bool,
     /// The unreplicated data of a failed primary, together with `everything`.
     pub data_loss: bool,
+    /// The files of the members, together with `members`.
+    pub files: bool,
     /// The usage of volumes, together with `everything`.
     pub usage: bool,
     /// Everything else that `status` reads.
@@ -54,6 +56,7 @@ impl RequiredReads {
             every_node: self.every_node || other.every_node,
             helper_pods: self.helper_pods || other.helper_pods,
             data_loss: self.data_loss || other.data_loss,
+            files: self.files || other.files,
             usage: self.usage || other.usage,
             everything: self.everything || other.everything,
         }

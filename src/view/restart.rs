@@ -213,9 +213,11 @@ pub fn result(run: &Run, write_pause: Option<std::time::Duration>) -> String {
                 last.at.duration_since(first.at).as_secs()
             });
             let mut checks = plan.steps().flat_map(|step| &step.ensures);
+            // It follows nobody, and its role may be unknown.
+            let is_primary = plan.stopped.as_ref().is_some_and(|one| one.is_primary);
             let state = match (
                 checks.any(|check| matches!(check, Check::Member(_, MemberIs::Rejoined))),
-                engines::is_generic(&plan.engine),
+                engines::is_generic(&plan.engine) || is_primary,
             ) {
                 (false, _) => "not ready yet",
                 (true, true) => "ready",

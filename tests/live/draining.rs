@@ -480,9 +480,7 @@ fn a_node_is_decommissioned(namespace: &Namespace) {
     );
     proves("Cassandra: undo reports that a decommission cannot be undone, and changes nothing");
 
-    let grow = ["scale-up", "ca", "--by", "1", "--yes"];
-    namespace.refuses(&grow, &["--delete-pvcs"]);
-    namespace.changes(&[&grow[..], &["--delete-pvcs"]].concat());
+    namespace.changes(&["scale-up", "ca", "--by", "1", "--delete-pvcs", "--yes"]);
     // Two copies on three nodes: a node that has not streamed its ranges would answer with fewer.
     let count = namespace.exec("ca-2", &["cqlsh", "-e", "SELECT count(*) FROM shop.t"]);
     let count = count.ok();

@@ -299,16 +299,8 @@ fn the_removed_member_is_added_again(namespace: &Namespace) {
         "a removed member does not start on its old volume, and the finding suggests `{typed}`"
     ));
 
-    let up = [
-        "scale-up",
-        "etcd",
-        "--replicas",
-        "3",
-        "--delete-pvcs",
-        "--yes",
-    ];
-    namespace.refuses(&up[..4], &["pass --delete-pvcs"]);
-    namespace.changes(&up);
+    let added = namespace.job("scale-up etcd --replicas 3").combined();
+    assert!(added.contains("the old data of etcd-2 stays on"), "{added}");
     namespace.until("etcd", "three voting members", is_healthy);
     assert_eq!(kept(namespace, "etcd-2"), "kept\n".repeat(10));
     proves(

@@ -226,3 +226,27 @@ fn a_write_does_not_hide_that_redis_has_started_empty_in_an_exchange() {
     assert!(volume_state(&own).ends_with("Retain"));
     proves("the last good volume is not given to the replica");
 }
+
+#[test]
+fn a_later_switchover_does_not_hide_that_an_old_volume_has_the_last_copy() {
+    let db = install(REDIS, "last-copy", &redis("local-path"));
+    db.stop_client();
+    redis_cli(&db.namespace, "redis-0", "SET order:1 paid");
+    db.run("rebuild redis-2");
+    db.run("promote SET --to 1");
+
+    db.kubectl("delete pvc data-redis-0 --wait=false");
+    db.kubectl("delete pod redis-0");
+    eventually("replicas without the key", || {
+        let left = ["redis-1", "redis-2"].map(|pod| redis_cli(&db.namespace, pod, "DBSIZE"));
+        (left.concat() == "0\n0\n")
+            .then_some(())
+            .ok_or(left.concat())
+    });
+    db.run("promote SET --to 1");
+    let refused = db.try_run("cleanup SET");
+    assert!(
+        refused.code == 4 && refused.stderr.contains("was deleted"),
+        "{refused:?}"
+    );
+}

@@ -110,3 +110,44 @@ fn data_beside_a_pvc_is_found_without_a_login_and_without_a_shell() {
     });
     proves("without a shell, the kubelet measures an emptyDir");
 }
+
+#[test]
+fn a_member_without_an_engine_keeps_its_files_or_fails_its_run() {
+    let namespace = Namespace::new("files");
+    let start = "command: [sh, -c, 'if [ -e /data/wipe ]; then rm /data/*; fi; \
+                 date >/data/started; trap";
+    let manifest = plain_set("app", 1, "").replace("command: [sh, -c, 'trap", start);
+    namespace.start(&manifest, "app", 1);
+    let sh = |script| namespace.exec("app-0", &["sh", "-c", script]).ok();
+    sh("head -c 3000000 /dev/urandom >/data/store");
+
+    namespace.job("rollout app --hold");
+    let mount = "/spec/template/spec/containers/0/volumeMounts/0/subPath";
+    let patch = |operation: &str| {
+        let patch = format!(r#"[{{"op": "{operation}", "path": "{mount}", "value": "v2"}}]"#);
+        namespace
+            .kubectl(&["patch", "sts/app", "--type=json", "-p", &patch])
+            .ok();
+    };
+    patch("add");
+    for line in [
+        "rollout app --yes",
+        "restart app-0 --yes",
+        "migrate app-0 --yes",
+    ] {
+        assert_shows(&namespace, line, 4, "it would start EMPTY");
+    }
+    patch("remove");
+    namespace.job("rollout app");
+    namespace.job("restart app");
+    proves("no command starts a member on a template that hides its files");
+
+    sh("touch /data/wipe");
+    assert_shows(
+        &namespace,
+        "restart app --yes",
+        5,
+        "app-0 has STARTED EMPTY",
+    );
+    proves("a start script that wipes the volume fails the run");
+}

@@ -198,7 +198,9 @@ fn a_node_is_removed_and_added_again(namespace: &Namespace) {
         );
     }
     has(namespace, "mq-2", 0..200);
-    proves("scale-up gives the queues their third replica, on the old volume and on a new one");
+    proves(
+        "scale-up gives the queues their third replica, whether the old volume is kept or deleted",
+    );
 
     let node = "rabbit@mq-2.mq";
     in_pod(namespace, "mq-0", &["rabbitmq-queues", "shrink", node]);

@@ -248,3 +248,31 @@ fn a_migration_without_members_is_refused_and_claims_nothing_for_an_orphaned_pvc
     let rest = "except pvc/data-db-1 and pvc/data-db-2";
     assert!(done.contains(rest), "{done:?}");
 }
+
+#[test]
+fn no_command_starts_a_member_on_a_template_that_hides_its_data() {
+    let scene = beside_claim("/store");
+    set_files(&scene, "written - /data\nnone - /store\nnone - /\nend\n");
+    let mut template = scene.object("statefulsets/app")["spec"]["template"].clone();
+    template["spec"]["containers"][0]["volumeMounts"][0]["subPath"] = json!("v2");
+    let spec = json!({"template": template, "updateStrategy": {"type": "OnDelete"}});
+    scene.patch(
+        "statefulsets/app",
+        json!({"spec": spec, "status": {"updateRevision": "two"}}),
+    );
+    for command in [
+        "rollout app",
+        "restart app-0",
+        "drain node-1",
+        "migrate app-0",
+    ] {
+        dry_run(
+            &scene,
+            command,
+            4,
+            "the new template uses /v2 on pvc/data-app-0",
+        );
+    }
+    let accepted = "rollout app --allow data-loss";
+    dry_run(&scene, accepted, 0, "clients LOSE the data");
+}

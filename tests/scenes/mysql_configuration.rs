@@ -34,6 +34,11 @@ fn configured_by(mut entries: impl FnMut(bool) -> String + Send + 'static) -> Sc
             "spec": {"clusterIP": "None", "selector": {"app": "db"}},
         }),
     );
+    let scratch = json!({"kubectl-stateful.io/scratch": "shop.carts"});
+    scene.patch(
+        "statefulsets/db",
+        json!({"metadata": {"annotations": scratch}}),
+    );
     crate::routes::add_write_service(&scene, "db-0");
     scene.exec(move |_, call| {
         let is_primary = call.ordinal() == 0;
@@ -131,4 +136,17 @@ fn an_exchange_keeps_variables_and_events_and_names_the_rest() {
     ] {
         assert!(shown.contains(caveat), "{shown:?}");
     }
+}
+
+#[test]
+fn the_rows_of_a_memory_table_are_data_unless_they_are_declared_scratch() {
+    let scene = configured_primary();
+    scene.cluster(|cluster| cluster.survey = Some("written - /data\nnone - /\nend\n"));
+    let dry_run = [&PROMOTE[..], &["--dry-run"]].concat();
+    scene.run(&dry_run).expect_exit(0);
+
+    let undeclared = json!({"metadata": {"annotations": {"kubectl-stateful.io/scratch": null}}});
+    scene.patch("statefulsets/db", undeclared);
+    let refused = scene.run(&dry_run).expect_exit(4);
+    assert!(refused.contains("MEMORY table shop.carts"), "{refused:?}");
 }

@@ -127,6 +127,13 @@ impl Running {
 
 impl Drop for Running {
     fn drop(&mut self) {
+        // On a terminal the program is a child of `script`, and may outlast a hangup.
+        if matches!(self.child.try_wait(), Ok(None)) {
+            let parent = self.child.id().to_string();
+            let _ = Command::new("pkill")
+                .args(["-KILL", "-P", &parent])
+                .status();
+        }
         // It may have ended.
         let _ = self.child.kill();
         let _ = self.child.wait();

@@ -116,18 +116,12 @@ fn etcd_member_is_added_as_a_learner_on_an_empty_volume_and_promoted() {
     let (scene, members) = etcd("existing", 2, 2);
     let claim = || scene.object("persistentvolumeclaims/data-etcd-2")["metadata"]["uid"].clone();
     let old = claim();
-    assert_refused(
-        &scene,
-        &[
-            "scale-up",
-            "etcd",
-            "--by",
-            "1",
-            "--allow",
-            "split-brain",
-            "--yes",
-        ],
-        "pass --delete-pvcs",
+    let keeping = scene
+        .run(&["scale-up", "etcd", "--by", "1", "--dry-run"])
+        .expect_exit(0);
+    assert!(
+        keeping.contains("the old data of etcd-2 stays on"),
+        "{keeping:?}"
     );
     let output = scene.run(&ETCD_UP).expect_exit(0);
     assert!(

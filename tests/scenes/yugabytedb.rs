@@ -48,7 +48,7 @@ fn server_of_this_zone_is_excluded() {
         prints(sections([
             ("masters", masters().as_str()),
             ("servers", &servers()),
-            ("takedown", "Invalid operation: are_nodes_safe_to_take_down"),
+            ("takedown", "safe"),
             ("tablets", tablets),
             (
                 "universe",

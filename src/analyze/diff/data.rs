@@ -1,71 +1,19 @@
 //! Whether each member finds its data, and can open it.
 
-use std::path::{Path, PathBuf};
-
 use super::{Input, Kind, Prediction, Releases, Running, Update, outside};
 use crate::analyze::deployed_databases;
+use crate::analyze::facts::data_place::{Displacement, Place, Templates, claim_of};
 use crate::analyze::facts::route::{future_pod, suggests_reads};
 use crate::analyze::facts::upgrade::{Servers, short_image};
 use crate::engine::{Compatibility, Engine};
 use crate::engines;
 use crate::model::{
     Call, Claim, ClaimName, Command, ContainerSpec, Pod, PodName, Request, SetSpec, Severity,
-    Subject, VolumeSource, Workload, mount_containing, renamed_templates,
+    Subject, VolumeSource, Workload, renamed_templates,
 };
 use crate::phrase::{few, kubectl, name_or_quote};
 
 const UPGRADE_HINT: &str = "keep the image; a new version of the data needs the engine's tools";
-
-/// A directory on a volume of a pod.
-#[derive(PartialEq, Eq)]
-pub(super) struct Place {
-    /// The PVC of the first member; `None` for a volume that has none.
-    claim: Option<String>,
-    /// The path on that volume.
-    path: PathBuf,
-}
-
-impl Place {
-    /// Where a path of a container is.
-    pub(super) fn of(set: &Workload, container: &ContainerSpec, path: &str) -> Self {
-        let Some((volume, mount)) = mount_containing(&container.mounts, path) else {
-            return Self {
-                claim: None,
-                path: path.into(),
-            };
-        };
-        let sub_path = container.sub_paths.get(mount).map_or("", String::as_str);
-        let rest = Path::new(path).strip_prefix(mount).unwrap_or(Path::new(""));
-        Self {
-            claim: claim_of(set, volume),
-            path: Path::new("/")
-                .join(sub_path)
-                .join(rest)
-                .components()
-                .collect(),
-        }
-    }
-
-    pub(super) fn describe(&self) -> String {
-        match &self.claim {
-            Some(claim) if self.path == Path::new("/") => format!("pvc/{claim}"),
-            Some(claim) => {
-                let path = name_or_quote(self.path.to_string_lossy());
-                format!("{path} on pvc/{claim}")
-            }
-            None => "no PVC".to_owned(),
-        }
-    }
-}
-
-/// The PVC that the first member of a StatefulSet has for a volume.
-fn claim_of(set: &Workload, volume: &str) -> Option<String> {
-    if set.claim_templates.iter().any(|one| one.name == volume) {
-        return Some(format!("{volume}-{}", first_member(set)));
-    }
-    let (_, claim) = set.plain_claims.iter().find(|(name, _)| name == volume)?;
-    Some(claim.0.clone())
-}
 
 fn first_member(set: &Workload) -> PodName {
     set.pod_name(set.first_ordinal)
@@ -75,14 +23,26 @@ pub(super) fn predict(update: &Update<'_>) -> Vec<Prediction> {
     let Update {
         running, old, new, ..
     } = *update;
+    let mut members = running
+        .pods
+        .iter()
+        .filter_map(|pod| running.topology.member(&pod.name()));
+    let templates = Templates {
+        engine: running.engine,
+        old,
+        new,
+        reported: members.find_map(|member| member.data_directory.clone()),
+        is_report: running.input.is_report,
+    };
+    let predict = |found: Option<Displacement>| Vec::from_iter(found.map(|one| warn(update, one)));
     let new_engine = engines::recognise(new, running.input.criteria.engine.as_deref()).0;
     let Some((old_server, new_server)) = engines::template_server(running.engine, old)
         .zip(engines::template_server(new_engine, new))
     else {
-        return Vec::from_iter(check_volumes(update));
+        return predict(templates.of_all_containers());
     };
 
-    let mut findings = Vec::from_iter(check_directory(update, old_server, new_server));
+    let mut findings = predict(templates.of_server(old_server, new_server));
     if old.claim_templates.is_empty() && old.plain_claims.is_empty() {
         return findings;
     }
@@ -105,61 +65,6 @@ pub(super) fn predict(update: &Update<'_>) -> Vec<Prediction> {
     ));
     findings.extend(check_user(update, &servers));
     findings
-}
-
-/// For a template without a known server: each PVC must stay in use.
-fn check_volumes(update: &Update<'_>) -> Option<Prediction> {
-    let mut containers = update.old.template.containers.iter();
-    containers.find_map(|old| {
-        let mut containers = update.new.template.containers.iter();
-        check_mounts(update, old, containers.find(|new| new.name == old.name)?)
-    })
-}
-
-/// Compares the places of the data directory, or else those of all mounts.
-fn check_directory(
-    update: &Update<'_>,
-    old: &ContainerSpec,
-    new: &ContainerSpec,
-) -> Option<Prediction> {
-    let Running {
-        engine,
-        topology,
-        input,
-        ..
-    } = update.running;
-    let declared = |container: &ContainerSpec| {
-        let own = container.data_directory.clone();
-        own.or_else(|| (engine.upgrades.default_directory)(container))
-    };
-    let pods = update.running.pods.iter();
-    let mut members = pods.filter_map(|pod| topology.member(&pod.name()));
-    let reported = members.find_map(|member| member.data_directory.clone());
-
-    // A report does not show what the running template sets.
-    let is_hidden = input.is_report && new.data_directory.is_some();
-    let directories = if is_hidden {
-        reported.zip(declared(new))
-    } else if declared(old) == declared(new) {
-        let same = reported.or_else(|| declared(old));
-        same.clone().zip(same)
-    } else {
-        reported.or_else(|| declared(old)).zip(declared(new))
-    };
-    let is_plain = |path: &String| path.starts_with('/') && !path.contains('$');
-    let Some((from, to)) = directories.filter(|(from, to)| is_plain(from) && is_plain(to)) else {
-        return check_mounts(update, old, new);
-    };
-
-    let (from, to) = (
-        Place::of(update.old, old, &from),
-        Place::of(update.new, new, &to),
-    );
-    if from.claim.is_none() {
-        // The directory may be a link to a volume.
-        return check_mounts(update, old, new);
-    }
-    (from != to).then(|| starts_empty(update, &from, &to))
 }
 
 /// Compares the arguments by which a server chooses its files.
@@ -197,48 +102,34 @@ fn check_arguments(
     )
 }
 
-/// Compares what a container finds at the paths where it has a PVC now.
-fn check_mounts(
-    update: &Update<'_>,
-    old: &ContainerSpec,
-    new: &ContainerSpec,
-) -> Option<Prediction> {
-    for (_, path) in &old.mounts {
-        let (from, to) = (
-            Place::of(update.old, old, path),
-            Place::of(update.new, new, path),
-        );
-        if from.claim.is_none() || from == to {
-            continue;
-        }
-        let mut mounts = new.mounts.iter();
-        let Some((_, moved)) = mounts.find(|(_, other)| Place::of(update.new, new, other) == from)
-        else {
-            return Some(starts_empty(update, &from, &to));
-        };
-
-        let message = format!(
-            "{} starts empty, unless its server follows the volume to another path",
-            members(update.old)
-        );
-        let (path, moved) = (name_or_quote(path), name_or_quote(moved));
-        // A chart moves a mount together with the directory of its new image.
-        let severity = if old.image == new.image {
-            Severity::Warning
-        } else {
-            Severity::Note
-        };
-        let finding = Prediction::new(severity, Kind::StartsEmpty, update.old, message);
-        return Some(
-            finding
+fn warn(update: &Update<'_>, displacement: Displacement) -> Prediction {
+    match displacement {
+        Displacement::Elsewhere { from, to } => starts_empty(update, &from, &to),
+        Displacement::Remounted {
+            place,
+            from,
+            to,
+            has_other_image,
+        } => {
+            let message = format!(
+                "{} starts empty, unless its server follows the volume to another path",
+                members(update.old)
+            );
+            let (from, to) = (name_or_quote(from), name_or_quote(to));
+            // A chart moves a mount together with the directory of its new image.
+            let severity = if has_other_image {
+                Severity::Note
+            } else {
+                Severity::Warning
+            };
+            Prediction::new(severity, Kind::StartsEmpty, update.old, message)
                 .details([format!(
-                    "{} is mounted at {moved}, not at {path}",
-                    from.describe()
+                    "{} is mounted at {to}, not at {from}",
+                    place.describe()
                 )])
-                .option("check the data directory in the new configuration", None),
-        );
+                .option("check the data directory in the new configuration", None)
+        }
     }
-    None
 }
 
 fn members(set: &Workload) -> String {

@@ -1,8 +1,9 @@
 //! The data of a release that no StatefulSet has: databases in Deployments, and other PVCs.
 
-use super::data::{Place, check_image, deleted_claim};
+use super::data::{check_image, deleted_claim};
 use super::{Input, Kind, ObjectKind, Prediction, Releases, SetDiff};
 use crate::analyze::deployed_databases;
+use crate::analyze::facts::data_place::Place;
 use crate::analyze::facts::outside::{DeployedDatabase, server_of};
 use crate::analyze::facts::upgrade::Servers;
 use crate::engine::Engine;

@@ -3,6 +3,7 @@
 
 pub(super) mod context;
 pub(super) mod copies;
+pub(super) mod data_place;
 pub(super) mod ephemeral;
 pub(super) mod grouping;
 pub(super) mod head;

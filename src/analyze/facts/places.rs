@@ -11,9 +11,9 @@ use super::ephemeral::{EMPTY_VOLUME_BYTES, MEASURED_SECONDS};
 use super::leadership::is_receiving;
 use crate::engine::Engine;
 use crate::model::{
-    ContainerName, ContainerSpec, DataPlace, EphemeralKind, EphemeralVolume, Files, FilesKind,
-    Known, Member, PlaceContent, PlaceKind, Pod, PodName, Role, SCRATCH_ANNOTATION, Snapshot,
-    Survey, Topology, Workload, mount_containing,
+    ContainerName, ContainerSpec, DataPlace, EntryKind, EphemeralKind, EphemeralVolume, Files,
+    FilesKind, Known, Member, PlaceContent, PlaceKind, Pod, PodName, Role, SCRATCH_ANNOTATION,
+    Snapshot, Survey, Topology, Workload, mount_containing,
 };
 use crate::phrase::name_or_quote;
 
@@ -40,6 +40,9 @@ const CACHE_IMAGES: &[&str] = &["argocd", "memcached", "varnish"];
 
 /// Beside a PVC that may hold the data, less than this may be settings that a start script writes.
 const SETTINGS_BYTES: u64 = 1 << 20;
+
+/// The entry of a server that has too many tables to search for those in its memory.
+const UNSEARCHED_TABLES: &str = "any_MEMORY_table";
 
 /// What is known of the PVCs of a member.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -112,6 +115,8 @@ impl Surveyed<'_> {
         }
         found.extend(self.judge_container(server, claims));
 
+        found.extend(self.memory_tables());
+
         let copies = self.copies(claims);
         let place = |(kind, name, content)| DataPlace {
             member: self.pod.name(),
@@ -121,6 +126,25 @@ impl Surveyed<'_> {
             copies: copies.clone(),
         };
         found.into_iter().map(place).collect()
+    }
+
+    /// Their rows are not counted: a plan must not depend on the moment at which it is made.
+    fn memory_tables(&self) -> Vec<(PlaceKind, String, PlaceContent)> {
+        let Some(configuration) = self.topology.configuration_of(&self.pod.name()) else {
+            return Vec::new();
+        };
+        let mut found = Vec::new();
+        for key in configuration.entries.keys() {
+            if key.kind == EntryKind::Table && !self.is_declared_scratch(&key.name) {
+                let content = if key.name == UNSEARCHED_TABLES {
+                    PlaceContent::Unchecked
+                } else {
+                    PlaceContent::Data { bytes: None }
+                };
+                found.push((PlaceKind::MemoryTable, key.name.clone(), content));
+            }
+        }
+        found
     }
 
     fn member(&self) -> Option<&Member> {

@@ -264,9 +264,11 @@ pub(crate) fn is_for_writes(service: &Service) -> bool {
     by_label || ((named || annotated) && service.selector.contains_key(POD_NAME_LABEL))
 }
 
-/// Whether the name of a Service says that it is for replicas.
-pub(crate) fn is_named_for_reads(service: &Service) -> bool {
-    suggests_reads(&service.meta.name)
+/// Whether the name of a Service says that it is for replicas. A word that the name of the primary
+/// has too belongs to the application.
+pub(crate) fn is_named_for_reads(service: &Service, primary: &str) -> bool {
+    let mut words = service.meta.name.split('-');
+    words.any(|word| suggests_reads(word) && primary.split('-').all(|own| own != word))
 }
 
 /// Whether a name has a word that stands for replicas.

@@ -4,6 +4,7 @@
 //! [`Safe::Unknown`].
 
 use super::context::{DatabaseContext, OrdinalContext, SetContext};
+use super::data_place::{self, Displacement};
 use super::leadership::{Leadership, ReplicationState, is_receiving};
 use super::reach::{self, NodeAccess};
 use super::{PodState, Rollout, Safe, revisions, role_reset};
@@ -50,6 +51,7 @@ impl SafetyCheck<'_, '_> {
             Err(why) => found.push(Rule::Pdb.unknown(why)),
         }
         self.check_new_pod(ordinal, &mut found);
+        found.extend(self.check_data_place(ordinal));
         self.check_remaining_members(ordinal, &mut found);
         let (unknown, known): (Vec<_>, Vec<_>) = found.into_iter().partition(Objection::is_unknown);
         let safe = match (&known[..], &unknown[..]) {
@@ -255,6 +257,33 @@ impl SafetyCheck<'_, '_> {
             found.push(
                 Rule::History.permanent(format!("it {how}: it may have unreplicated transactions")),
             );
+        }
+    }
+
+    /// Whether the next pod of a member that nobody refills finds its data. Whichever command stops
+    /// this one, that gets the present template.
+    fn check_data_place(&self, ordinal: &OrdinalContext<'_>) -> Option<Objection> {
+        let (set, engine) = (self.context.workload, engines::by_name(self.engine)?);
+        let has_only_copy = self.database.replicas() == 1
+            || engine.is_generic()
+            || self.topology.has_independent_servers();
+        let gets_other_template = revisions::is_outdated(self.context, ordinal)
+            && !set.is_below_partition(ordinal.ordinal);
+        let member = self.member(ordinal);
+        // The template then leads back to the data.
+        let has_started_empty = member.is_some_and(|member| member.older_directory.is_some());
+        if !has_only_copy || !gets_other_template || has_started_empty {
+            return None;
+        }
+
+        let reported = member.and_then(|member| member.data_directory.clone());
+        match data_place::of_next_pod(engine, set, ordinal.pod?, reported)? {
+            Displacement::Elsewhere { from, to } => Some(Rule::DataPlace.permanent(format!(
+                "it would start EMPTY: the data is at {}, and the new template uses {}",
+                from.describe(),
+                to.describe()
+            ))),
+            Displacement::Remounted { .. } => None,
         }
     }
 

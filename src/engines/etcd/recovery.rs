@@ -51,6 +51,10 @@ impl Recovery for Etcd {
         ))
     }
 
+    fn discards(&self) -> Option<&'static str> {
+        Some("an entry that it does not know to be committed")
+    }
+
     fn includes(&self, one: &str, other: &str) -> bool {
         numbers(one)
             .zip(numbers(other))

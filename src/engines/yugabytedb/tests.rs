@@ -296,5 +296,5 @@ fn a_server_that_the_masters_still_need_is_not_safe_to_stop() {
         "{found}"
     );
     let old = with_answer("Invalid operation: are_nodes_safe_to_take_down\n");
-    assert_eq!(blockers(&old), [] as [&str; 0]);
+    assert!(format!("{:?}", blockers(&old)).contains("unknown whether the tablets keep"));
 }

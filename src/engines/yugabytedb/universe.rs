@@ -212,8 +212,7 @@ fn is_needed(text: &str) -> Result<bool, String> {
     if text.contains("would be under-replicated") {
         return Ok(true);
     }
-    let is_unsupported = text.contains("Invalid operation: are_nodes_safe_to_take_down");
-    if is_unsupported || text.lines().last() == Some("safe") {
+    if text.lines().last() == Some("safe") {
         return Ok(false);
     }
     Err(answer::quoted(text))

@@ -12,6 +12,7 @@ pub(super) mod downtime;
 pub(super) mod draft;
 pub(super) mod early_route;
 pub(super) mod fence;
+pub(super) mod files;
 pub(super) mod fixed_primary;
 pub(super) mod gitops;
 pub(super) mod helper;

@@ -297,10 +297,17 @@ pub fn redundancy_note(
 
 /// Whether a rule is about the next pod of a member, and not about the time without it.
 pub(crate) fn concerns_new_pod(rule: Rule) -> bool {
-    use Rule::{Claim, Clusters, Deleting, Ephemeral, FormerPrimary, History, Node, RoleReset};
     matches!(
         rule,
-        RoleReset | FormerPrimary | Ephemeral | Claim | Node | Deleting | Clusters | History
+        Rule::RoleReset
+            | Rule::FormerPrimary
+            | Rule::Ephemeral
+            | Rule::DataPlace
+            | Rule::Claim
+            | Rule::Node
+            | Rule::Deleting
+            | Rule::Clusters
+            | Rule::History
     )
 }
 
@@ -312,6 +319,7 @@ fn for_refusal(row: &Row, objection: Objection) -> Objection {
         | Rule::NotReplicated
         | Rule::TwoPrimaries
         | Rule::LowerOrdinals
+        | Rule::DataPlace
         | Rule::FormerPrimary => objection.rule.text(),
         rule if concerns_new_pod(rule) => Rule::RoleReset.text(),
         _ => NEEDS_OTHERS,
@@ -328,6 +336,7 @@ fn for_refusal(row: &Row, objection: Objection) -> Objection {
                 .into(),
         ),
         Rule::Ephemeral => Some("`status` shows how to move the data to a PVC".into()),
+        Rule::DataPlace => Some("keep the volume and the directory in the template".into()),
         Rule::LowerOrdinals => Some("repair the members from the lowest ordinal".into()),
         Rule::FormerPrimary => Some("override only if it was a replica when it went down".into()),
         _ => None,

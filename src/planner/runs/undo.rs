@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 
-use crate::model::{Objection, PodName, Rule, Snapshot, Verdict};
+use crate::model::{Objection, PodName, Resource, Rule, Snapshot, Verdict};
 use crate::phrase::{Text, kubectl, text};
 use crate::plan::{
     Check, DowntimeStage, Effect, EngineCheck, Goal, MemberIs, ObjectRef, Phase, Plan, Progress,
@@ -382,42 +382,61 @@ pub fn lost_source(runs: &[&Run], member: &PodName, snapshot: &Snapshot) -> Opti
                     .any(|relocated| relocated.claim == *source)
         })
     };
-    // A switchover by exchange gives it the data of a replica that was in sync. A failover may not:
-    // its source was lost, perhaps before the member had resynced.
-    let is_switchover = |run: &&&Run| {
-        matches!(
-            run.plan.goal,
-            Goal::Exchange {
-                failover: false,
-                ..
-            }
-        )
-    };
-    let is_exchanged = |source: &ObjectRef| {
-        runs.iter().filter(is_switchover).any(|run| {
-            run.plan.claims.contains(source)
-                && run.plan.rebindings().any(|(step, rebinding)| {
-                    run.progress(step) == Progress::Done
-                        && rebinding.claims.iter().any(|one| one.name == source.name)
-                })
-        })
+    let is_gone = |volume: &ObjectRef| {
+        let mut migrated = relocations().flat_map(|(_, (_, other))| &other.claims);
+        snapshot.gap(Resource::Volumes).is_none()
+            && snapshot
+                .volumes
+                .iter()
+                .all(|one| one.meta.uid != volume.uid)
+            && !migrated.any(|one| one.volume == *volume)
     };
     let mut sources = Vec::new();
     for (_, (_, relocation)) in relocations() {
         if relocation.member == *member && relocation.claims.iter().any(is_retained) {
-            sources.extend(
-                relocation
-                    .sources
-                    .iter()
-                    .filter(|source| !is_relocated(source) && !is_exchanged(source))
-                    .cloned(),
-            );
+            for source in relocation.sources.iter().filter(|one| !is_relocated(one)) {
+                match volume_after_switchovers(runs, source) {
+                    Some(volume) if is_gone(volume) => {
+                        let (claim, volume) = (&source.name, &volume.name);
+                        return Some(format!("pv/{volume} of pvc/{claim} was deleted"));
+                    }
+                    Some(_) => {}
+                    None => sources.push(source.clone()),
+                }
+            }
         }
     }
     match super::checks::are_claims_kept(snapshot, &sources) {
         Verdict::Passes => None,
         Verdict::Fails(Objection { reason: why, .. }) => Some(why),
     }
+}
+
+/// The PV that has the data of a PVC after exchanges have replaced that; `None` if none has. A
+/// switchover gives it the data of a replica that was in sync. A failover may not: its source was
+/// lost, perhaps before a member had resynced.
+fn volume_after_switchovers<'r>(runs: &[&'r Run], claim: &ObjectRef) -> Option<&'r ObjectRef> {
+    let mut in_order = runs.to_vec();
+    in_order.sort_by_key(|run| run.plan.made_at);
+    let mut current = None;
+    for run in in_order {
+        let Goal::Exchange {
+            failover: false, ..
+        } = run.plan.goal
+        else {
+            continue;
+        };
+        for (step, rebinding) in run.plan.rebindings() {
+            let Some(rebound) = rebinding.claims.iter().find(|one| one.name == claim.name) else {
+                continue;
+            };
+            let had_data = run.plan.claims.contains(claim) || current == Some(&rebound.from);
+            if had_data && run.progress(step) == Progress::Done {
+                current = Some(&rebound.to);
+            }
+        }
+    }
+    current
 }
 
 /// The preconditions of the step that reverts `step`.

@@ -67,8 +67,13 @@ impl<'w> Installation<'w> {
             .field(&format!("pod/{pod}"), "{.spec.nodeName}")
     }
 
+    /// The replica of a former only member has no name.
+    fn address_of(&self, pod: &str) -> String {
+        self.namespace
+            .field(&format!("pod/{pod}"), "{.status.podIP}")
+    }
+
     pub(super) fn run(&self, job: &Job) -> Outcome {
-        println!("# {job:?}");
         let earlier = self.accounts();
         let members = self.members();
         let report = self.namespace.report(self.world.set(), &[]);
@@ -87,12 +92,6 @@ impl<'w> Installation<'w> {
             && self.world.server != Server::Files
             && self.node_of(primary) != Client::NODE;
         let is_failover = job.task == Task::Failover && can_fail_over;
-        let result = if is_failover {
-            self.fail_over(primary)
-        } else {
-            self.with_unseen(job, member, || self.type_task(job, member))
-        };
-
         let names_loss = || {
             let accounts = self.accounts();
             let mut new = accounts.difference(&earlier).map(|(_, account)| account);
@@ -102,7 +101,16 @@ impl<'w> Installation<'w> {
                 .inspect(|line| println!("  data: {line}"))
                 .is_some()
         };
+        let result = if is_failover {
+            self.fail_over(primary)
+        } else {
+            self.with_unseen(job, member, || self.type_task(job, member))
+        };
+
         if !names_loss() {
+            if job.unseen == Unseen::RejectedLogin && !is_failover {
+                self.accept_login();
+            }
             self.recover();
         }
         self.kubectl("uncordon node-1 node-2 node-3");
@@ -143,8 +151,7 @@ impl<'w> Installation<'w> {
         let acknowledged = client.acknowledged();
         let mut hosts = vec![self.world.address()];
         if self.world.server != Server::Files {
-            let set = self.world.set();
-            hosts.extend(self.members().iter().map(|pod| format!("{pod}.{set}")));
+            hosts.extend(self.members().iter().map(|pod| self.address_of(pod)));
         }
         for host in hosts {
             // Replication keeps the order, so nothing arrives after the last write.
@@ -175,9 +182,7 @@ impl<'w> Installation<'w> {
         match job.unseen {
             Unseen::RejectedLogin => {
                 self.reject_login();
-                let result = command();
-                self.accept_login();
-                result
+                command()
             }
             Unseen::SecondUser if self.world.has_claims() => {
                 self.start_second_user(member);
@@ -341,6 +346,10 @@ impl<'w> Installation<'w> {
             ""
         };
         let result = self.type_for(job, &format!("drain {node}{flag}"));
+        if result.code == -1 {
+            // Its next eviction waits for the cordon.
+            self.type_once(&format!("resume {}", self.world.set()), None);
+        }
         self.kubectl(&format!("uncordon {node}"));
         result
     }
@@ -366,7 +375,7 @@ impl<'w> Installation<'w> {
         let acknowledged = self.client().acknowledged();
         for pod in self.members() {
             eventually("the last write", || {
-                let rows = self.client().rows_on(&format!("{pod}.{set}"))?;
+                let rows = self.client().rows_on(&self.address_of(&pod))?;
                 acknowledged
                     .is_subset(&rows)
                     .then_some(())

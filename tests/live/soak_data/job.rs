@@ -97,15 +97,18 @@ impl Job {
             _ => Unseen::Nothing,
         };
         let kill = Duration::from_millis(random.u64(1000..10_000));
+        let task = choose(random, &tasks);
+        // Only its refusal tells the person to take that template back.
+        let may_be_killed = task != Task::RolloutElsewhere;
         Self {
-            task: choose(random, &tasks),
+            task,
             member: random.usize(..6),
             unseen,
             kept: choose(
                 random,
                 &[WhatWasLeft, WhatWasLeft, AnotherDatabase, FormerPrimary],
             ),
-            kill: (random.u32(..6) == 0).then_some(kill),
+            kill: (random.u32(..6) == 0 && may_be_killed).then_some(kill),
             insists: random.u32(..4) == 0,
         }
     }

@@ -26,6 +26,9 @@ fn soak(offset: u64) {
     let world = World::draw(&mut random);
     let jobs: Vec<Job> = (0..JOBS_PER_SEED).map(|_| Job::draw(&mut random)).collect();
     println!("seed {seed}: {world:?}");
+    for (number, job) in (1..).zip(&jobs) {
+        println!("job {number}: {job:?}");
+    }
     println!("repeat it with: KUBECTL_STATEFUL_SEED={seed} tests/live/run soak_data::first_seed");
 
     let mut installed = None;

@@ -128,6 +128,16 @@ impl World {
         for object in &mut objects {
             if object["kind"] == "StatefulSet" {
                 object["spec"]["replicas"] = json!(self.members);
+                if self.server == Server::Postgres && self.members == 1 {
+                    // No standby shows which login a new one needs.
+                    let env = &mut object["spec"]["template"]["spec"]["containers"][0]["env"];
+                    for (name, value) in
+                        [("USER", "replicator"), ("PASSWORD", "not-a-secret-either")]
+                    {
+                        let name = format!("POSTGRES_REPLICATION_{name}");
+                        prepend(env, json!({"name": name, "value": value}));
+                    }
+                }
                 let claim = &mut object["spec"]["volumeClaimTemplates"][0];
                 claim["spec"]["storageClassName"] = json!(self.class);
             }
@@ -153,8 +163,9 @@ impl World {
         match self.storage {
             Storage::Claim => {}
             Storage::WipedClaim => {
-                let wipe =
-                    "[ -e .of-$HOSTNAME ] || { find . -mindepth 1 -delete; : >.of-$HOSTNAME; }";
+                // The plugin would carry an empty marker to the other volume.
+                let wipe = "grep -qx $HOSTNAME .owner || find . -mindepth 1 -delete; \
+                            echo $HOSTNAME >.owner";
                 prepend(&mut pod["initContainers"], init_container(wipe));
             }
             Storage::BesideClaim => {

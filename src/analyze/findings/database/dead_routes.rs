@@ -33,7 +33,7 @@ pub(crate) fn find(
         .services_selecting(context.namespace(), &pod.meta.labels)
     {
         // The clients of a headless Service choose the port themselves.
-        if !service.is_headless() && !is_named_for_reads(service) {
+        if !service.is_headless() && !is_named_for_reads(service, &pod.meta.name) {
             findings.extend(wrong_port(context, service, pod));
         }
     }

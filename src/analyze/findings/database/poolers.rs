@@ -2,7 +2,7 @@
 
 use crate::analyze::facts::context::{DatabaseContext, SetContext};
 use crate::analyze::facts::poolers::{PoolWay, Pooler, RoutedPool, proxy};
-use crate::analyze::facts::route::{is_for_writes, is_named_for_reads, suggests_reads};
+use crate::analyze::facts::route::{is_for_writes, suggests_reads};
 use crate::engines::pgbouncer::Pool;
 use crate::engines::pgpool;
 use crate::model::{Change, Code, Finding, PodName, Role, Severity, Subject, Topology};
@@ -79,7 +79,9 @@ fn find_misrouted(pooler: &Pooler<'_>, topology: &Topology, primary: &PodName) -
             PoolWay::Local => false,
             PoolWay::Member => true,
             // A Service for writes has a finding of its own.
-            PoolWay::Service(service) => !is_named_for_reads(service) && !is_for_writes(service),
+            PoolWay::Service(service) => {
+                !suggests_reads(&service.meta.name) && !is_for_writes(service)
+            }
         };
         is_for_primary
             && !suggests_reads(&one.pool.name)

@@ -120,7 +120,7 @@ fn was_route(routes: &Routes<'_>, service: &Service, replica: &PodName, primary:
     exclusive(replica)
         .iter()
         .any(|one| one.meta.name == service.meta.name)
-        && !is_named_for_reads(service)
+        && !is_named_for_reads(service, primary.as_str())
         && exclusive(primary)
             .iter()
             .all(|route| is_rather_for_writes(service, route))
@@ -377,7 +377,6 @@ fn find_shared(
         .services_selecting(context.namespace(), &pod.meta.labels);
     let service = services.into_iter().find(|service| {
         !service.is_headless()
-            && !is_named_for_reads(service)
             && !is_without_writers(service)
             && refused(service) >= MIN_REFUSED_WRITES
     })?;

@@ -294,6 +294,7 @@ impl Failover<'_> {
                 transactions(number),
                 rebuild
             )
+            .essential()
         });
         let mut notes = Vec::from_iter(rejoin_note);
         notes.extend(semi_sync_settings::failover_note(

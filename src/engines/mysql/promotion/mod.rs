@@ -66,12 +66,17 @@ pub(super) fn required_replicas(answers: &ProbeAnswers<'_>, member: &PodName) ->
 /// `read_only` of MariaDB does not apply to privileged users.
 pub(super) fn privileged_clients(answers: &ProbeAnswers<'_>, primary: &PodName) -> Option<String> {
     let probed_pods = Server::read_pods(answers);
-    let server = probed_pods.answer_of(primary.as_str()).ok()?;
+    let own = probed_pods.answer_of(primary.as_str()).ok();
+    // The replicas have the accounts of a primary that has failed.
+    let of_replica = || {
+        let mut pods = answers.pods.iter();
+        pods.find_map(|pod| probed_pods.answer_of(&pod.meta.name).ok())
+    };
     // This evidence comes first, because it does not depend on the moment.
-    if server.has_only_privileged_writers {
+    if own.or_else(of_replica)?.has_only_privileged_writers {
         return Some("only privileged accounts may write".to_owned());
     }
-    let users = server.privileged_users.as_ref()?;
+    let users = own?.privileged_users.as_ref()?;
     Some(format!("privileged users are connected ({users})"))
 }
 
@@ -143,10 +148,13 @@ impl Failover<'_> {
         ));
         for (member, server) in &self.siblings {
             if server.has_failed_applier() {
-                promotion.notes.push(text!(
-                    "{} has a replication error, and is not awaited; it needs a `rebuild`",
-                    member.pod.name
-                ));
+                promotion.notes.push(
+                    text!(
+                        "{} has a replication error, and is not awaited; it needs a `rebuild`",
+                        member.pod.name
+                    )
+                    .essential(),
+                );
             }
         }
 

@@ -106,7 +106,7 @@ pub(in crate::engines::mysql) fn repair(
                 repair.notes.push(text!(
                     "{replica} stays detached until its `rebuild`: it has transactions that {name} \
                      does not have"
-                ));
+                ).essential());
             }
             // An abandoned switchover may have left clients and the read-only default there.
             ([], Some((other, _))) => {

@@ -177,9 +177,10 @@ pub(super) fn failover_note(
         Some(ms) => format!("{} s", ms / 1000),
         None => "the configured timeout".to_owned(),
     };
-    Some(text!(
-        "{note}: commits block for {timeout} unless the old primary returns first"
-    ))
+    Some(
+        text!("{note}: commits block for {timeout} unless the old primary returns first")
+            .essential(),
+    )
 }
 
 /// Like [`failover_note`], if the data of the candidate starts in the pod of the failed primary.

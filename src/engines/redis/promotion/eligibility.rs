@@ -318,10 +318,13 @@ pub(in crate::engines::redis) fn is_on_pvc(
 pub(super) fn notes(switchover: &Switchover<'_>) -> Vec<Text> {
     let mut notes = Vec::new();
     if let Known::Value(required @ 1..) = switchover.candidate.min_replicas {
-        notes.push(text!(
-            "the new master refuses writes until enough replicas are connected \
+        notes.push(
+            text!(
+                "the new master refuses writes until enough replicas are connected \
              (min-replicas-to-write {required})"
-        ));
+            )
+            .essential(),
+        );
     }
     notes
 }

@@ -316,16 +316,20 @@ impl Failover<'_> {
                  directly to {from} before that are lost; this repeats after every restart of \
                  {from}, and {to} restarts as its replica: change the roles in the pod template"
             )
+            .essential()
         };
         let mut notes = vec![rejoin_note];
         let followers = self.siblings.len();
         if let Known::Value(required) = self.candidate.min_replicas
             && required as usize > followers
         {
-            notes.push(text!(
-                "{to} refuses writes until {from} replicates from it (min-replicas-to-write \
+            notes.push(
+                text!(
+                    "{to} refuses writes until {from} replicates from it (min-replicas-to-write \
                  {required})"
-            ));
+                )
+                .essential(),
+            );
         }
         notes
     }

@@ -333,7 +333,7 @@ pub(super) fn guard_sources(undo: &mut UndoRules, relocation: &Relocation) {
             .push(Check::ClaimsKept(relocation.sources.clone()));
         let note = "the member then resyncs, which may overwrite its old volume: copy that first \
                     if the others have lost data";
-        undo.notes.push(note.into());
+        undo.notes.push(Text::from(note).essential());
     }
 }
 

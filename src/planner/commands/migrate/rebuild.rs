@@ -583,10 +583,10 @@ fn notes(
 ) -> Vec<Text> {
     let pod = &relocation.member;
     let unreplicated = unreplicated_data(situation, pod)
-        .map(|data| text!("{data}: that data stays only on its old volume"));
+        .map(|data| text!("{data}: that data stays only on its old volume").essential());
     let mut notes: Vec<Text> = unreplicated
         .into_iter()
-        .chain(fill.note.as_ref().map(Text::from))
+        .chain(fill.note.as_ref().map(|note| Text::from(note).essential()))
         .collect();
     if fill.clone.is_none() && fill.after.is_empty() && situation.topology.has_manual_roles() {
         notes.push(text!(

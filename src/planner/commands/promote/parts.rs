@@ -111,7 +111,7 @@ impl<Details> PlanParts<Details> {
             } else {
                 unreachable_note(situation, replica, new_primary)
             };
-            notes.push(note);
+            notes.push(note.essential());
         }
         notes.extend(outside_replica_notes(situation, new_primary));
         notes.extend(self.clients.notes.clone());

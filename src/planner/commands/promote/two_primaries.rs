@@ -163,10 +163,13 @@ impl KeepPrimary {
         )
         .unwrap_or_default();
         for objection in &attach.objections {
-            plan.notes.push(text!(
-                "the replicas are not changed, and may need a `rebuild`: {}",
-                objection.reason
-            ));
+            plan.notes.push(
+                text!(
+                    "the replicas are not changed, and may need a `rebuild`: {}",
+                    objection.reason
+                )
+                .essential(),
+            );
         }
         plan.notes.extend(attach.notes);
         if attach.objections.is_empty() {

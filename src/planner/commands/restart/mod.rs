@@ -385,7 +385,7 @@ fn pod_actions(situation: &Situation<'_>, restart: &Restart) -> Result<Schedule,
         };
         let is_next =
             actions.is_empty() || (actions == [Action::Freeze] && row.state != PodState::Ready);
-        let mut found = safety::check_member(situation, row, has_switchover);
+        let mut found = safety::check_member(situation, restart, row, has_switchover);
         if !safety::awaits_role(row, &found) {
             found.extend(safety::check_start_script(
                 situation,
@@ -494,7 +494,7 @@ pub(in crate::planner) fn check_single_member(
         rolling: select_pods(situation, RestartKind::Member, Some(&row.pod), None),
         overrides: Overrides::default(),
     };
-    let mut found = safety::check_member(situation, row, false);
+    let mut found = safety::check_member(situation, &restart, row, false);
     found.extend(safety::check_start_script(situation, &restart, row, false));
     found.extend(check_operator(situation, &restart));
     found

@@ -59,7 +59,7 @@ pub(in crate::planner) fn check_next(
     if !is_repair(situation, restart, row) {
         found.extend(check_members(situation, restart, Some(&row.pod)));
     }
-    found.extend(check_member(situation, row, false));
+    found.extend(check_member(situation, restart, row, false));
     found
 }
 
@@ -160,10 +160,15 @@ fn check_available(situation: &Situation<'_>, set: &Workload) -> Option<Objectio
 /// primary.
 pub(super) fn check_member(
     situation: &Situation<'_>,
+    restart: &Restart,
     row: &Row,
     is_demoted_first: bool,
 ) -> Vec<Objection> {
     let mut found = check_stop(situation, row, Disruption::Restart, is_demoted_first);
+    if restart.rolling.revert.is_some() {
+        // It is the way back for a member that has started empty.
+        found.retain(|objection| objection.rule != Rule::DataPlace);
+    }
     rejected_login::permit_restart(situation, &row.pod, &mut found);
     found
 }

@@ -71,7 +71,6 @@ pub fn scale_down(
     let mut phases = Vec::new();
     let mut notes = Vec::new();
     let mut needs_scale_up = false;
-    let mut is_stale = false;
     let mut all_drained = true;
     for (row, to) in situation
         .removed(request.to)
@@ -87,13 +86,21 @@ pub fn scale_down(
             request.to,
             request.throttle,
         );
-        is_stale |= removal.stale_volume_reason.is_some();
         all_drained &= removal.drains_data;
-        needs_scale_up |= is_stale || !removal.after.is_empty();
+        needs_scale_up |= removal.stale_volume_reason.is_some() || !removal.after.is_empty();
         notes.extend(sessions_note(row));
         let consumers = consumers::caveats(situation, &row.pod, NextLog::Other);
-        notes.extend(consumers.into_iter().map(Text::from));
-        notes.extend(removal.note.clone().map(Text::from));
+        notes.extend(
+            consumers
+                .into_iter()
+                .map(|note| Text::from(note).essential()),
+        );
+        notes.extend(
+            removal
+                .note
+                .clone()
+                .map(|note| Text::from(note).essential()),
+        );
         notes.extend(claim_notes(situation, row, &removal, request));
         notes.extend(situation.retained_volumes(&row.pod).iter().map(|volume| {
             text!(
@@ -114,13 +121,8 @@ pub fn scale_down(
             "stateful scale-up {} --by 1 -n {}",
             &[&set.meta.name, &set.meta.namespace],
         );
-        let flags = if is_stale && !request.delete_pvcs {
-            "; the kept PVC needs --delete-pvcs"
-        } else {
-            ""
-        };
         notes.push(text!(
-            "add a member again with {}, not with kubectl scale{flags}",
+            "add a member again with {}, not with kubectl scale",
             command
         ));
     }
@@ -497,12 +499,9 @@ fn claim_notes(
     removal: &Removal,
     request: &ScaleDown,
 ) -> Vec<Text> {
-    let running = matches!(row.state, PodState::Ready | PodState::NotReady(_));
-    let reuse = match (&removal.stale_volume_reason, removal.drains_data, running) {
-        (Some(why), _, _) => format!(", but {why}"),
-        (None, true, _) => "; scaling up reuses it without data".to_owned(),
-        (None, false, true) => "; scaling up reuses it with its current data".to_owned(),
-        (None, false, false) => "; scaling up reuses it with any data that is on it".to_owned(),
+    let reuse = match &removal.stale_volume_reason {
+        Some(why) => format!(", but {why}"),
+        None => "; `scale-up` reuses it only if it can catch up".to_owned(),
     };
     let pinned = situation.pinned_node_of(&row.pod);
     let note = |claim: &RowClaim| {

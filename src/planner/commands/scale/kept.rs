@@ -8,9 +8,9 @@
 use super::objections::older_claim;
 use super::up::ScaleUp;
 use crate::analyze::facts::OrphanedClaim;
-use crate::engine::{HelperTask, OldVolume};
+use crate::engine::{Addition, HelperTask, OldVolume};
 use crate::model::{
-    ContainerName, Known, Objection, ObjectionKind, PodName, Rule, Severity, Verdict,
+    ContainerName, Known, Member, Objection, ObjectionKind, PodName, Rule, Severity, Verdict,
 };
 use crate::phrase::{Text, list, text};
 use crate::plan::{
@@ -56,7 +56,7 @@ impl<'s> Orphans<'s> {
     pub(super) fn decide(
         &self,
         request: &ScaleUp,
-        ask_engine: impl FnOnce() -> OldVolume,
+        ask_engine: impl FnOnce() -> Addition,
     ) -> (Fate, Vec<Objection>) {
         let with = |fate, objection: Option<Objection>| (fate, Vec::from_iter(objection));
         if request.delete_pvcs {
@@ -75,7 +75,7 @@ impl<'s> Orphans<'s> {
         let old_volume = if request.rejected.contains(self.member) {
             OldVolume::Stale("nothing on it shows that it can catch up".to_owned())
         } else {
-            ask_engine()
+            self.judge(ask_engine())
         };
         let is_accepted = |objection: &Objection| request.overrides.allows(objection.rule);
         let mut stale = match self.check_reuse(&old_volume) {
@@ -103,6 +103,23 @@ impl<'s> Orphans<'s> {
         }
         let fix = "pass --delete-pvcs to delete that data and give it new volumes";
         with(Fate::Reused, Some(stale.fix(fix)))
+    }
+
+    /// A member that its cluster has removed has nothing that the others need. Unless its volume is
+    /// read, it may be another one's by now, and a resync would erase that.
+    fn judge(&self, addition: Addition) -> OldVolume {
+        let topology = &self.situation.topology;
+        let is_removed = topology
+            .members_without_pod
+            .value()
+            .is_some_and(Vec::is_empty);
+        let stores_nothing = |member: &Member| member.stores_data == Known::Value(false);
+        let is_unread =
+            addition.old_volume == OldVolume::CatchesUp && addition.inspection.is_none();
+        if is_unread && is_removed && !topology.members.iter().all(stores_nothing) {
+            return OldVolume::Unknown("nothing shows whose data that is".to_owned());
+        }
+        addition.old_volume
     }
 
     fn check_unused(&self) -> Option<Objection> {
@@ -169,10 +186,10 @@ impl<'s> Orphans<'s> {
         Some(objection.requirement(needs_other_copy(self.member)))
     }
 
-    /// Whether the member would get a copy of a primary on new volumes.
+    /// Whether the member would get its share of the data on new volumes.
     fn is_refilled(&self) -> bool {
         let fill = helper::plan_fill(self.situation, self.member, false);
-        fill.objection.is_none() && !self.situation.topology.is_peer_cluster()
+        fill.objection.is_none() || self.situation.topology.is_peer_cluster()
     }
 
     /// Why the old volumes cannot stay beside new ones.

@@ -106,7 +106,7 @@ pub fn scale_up(
             (member, addition)
         };
         let orphans = Orphans::of(situation, &pod);
-        let (fate, mut found) = orphans.decide(request, || ask_engine(true).1.old_volume);
+        let (fate, mut found) = orphans.decide(request, || ask_engine(true).1);
         let (member, mut addition) = ask_engine(fate == Fate::Reused);
 
         found.splice(..0, prepare(situation, &member, &mut addition, &mut plan));
@@ -248,7 +248,8 @@ fn fill(
 ) {
     let clone = rebuild.clone;
     let (before, after) = if clone.is_some() {
-        plan.notes.extend(rebuild.note.map(Text::from));
+        plan.notes
+            .extend(rebuild.note.map(|note| Text::from(note).essential()));
         (rebuild.before, rebuild.after)
     } else if situation.topology.has_manual_roles() {
         // A replica that resyncs over the network is attached once it runs, by these steps or by

@@ -58,10 +58,13 @@ pub(crate) fn keep_with_primary(situation: &Situation<'_>, added: &PodName) -> C
             clients.objections.push(objection.fix(fix));
         } else if route.exclusive.len() == 1 {
             // Nothing shows which of its names the clients use.
-            clients.notes.push(text!(
-                "the name {service_name} will lead to {added} too: writers must use \
+            clients.notes.push(
+                text!(
+                    "the name {service_name} will lead to {added} too: writers must use \
                  {name}.{service_name}"
-            ));
+                )
+                .essential(),
+            );
         }
     }
     clients

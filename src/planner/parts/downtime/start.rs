@@ -9,7 +9,7 @@ use crate::plan::{
     Step, Timeout,
 };
 use crate::planner::parts::pooler::PoolerPause;
-use crate::planner::parts::{early_route, hold};
+use crate::planner::parts::{early_route, files, hold};
 
 /// The stages that need a member that has started.
 pub(super) const STAGES: [DowntimeStage; 7] = [
@@ -165,6 +165,9 @@ impl Downtime<'_> {
             Omission::AwaitedEarlier
         };
         stages.add(DowntimeStage::Rejoin, phases, why);
+        if self.member.returns == Returns::Unchanged {
+            is_ready.extend(files::check_after_start(self.situation, member));
+        }
         stages
             .draft
             .ensure([is_ready, start.has_rejoined].concat(), timeout);

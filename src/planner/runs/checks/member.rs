@@ -8,7 +8,7 @@ use crate::plan::{BoundVolume, MemberIs, ObjectRef, RequiredReads};
 use crate::planner::Situation;
 use crate::planner::commands::debug;
 use crate::planner::parts::rejoined::{has_rejoined, is_in_sync, is_ready};
-use crate::planner::parts::{commits, configuration};
+use crate::planner::parts::{commits, configuration, files};
 
 pub(super) fn describe(member: &PodName, is: &MemberIs) -> String {
     let node_or_any =
@@ -33,6 +33,7 @@ pub(super) fn describe(member: &PodName, is: &MemberIs) -> String {
         MemberIs::ConfiguredLike { other, .. } => format!("{member} is configured like {other}"),
         MemberIs::ConfiguredWith(_) => format!("{member} has its earlier configuration"),
         MemberIs::WithItsData { .. } => format!("{member} has its earlier data"),
+        MemberIs::WithItsFiles { .. } => format!("{member} has its earlier files"),
         MemberIs::WithoutClients => format!("{member} has no clients, or does not respond"),
     }
 }
@@ -57,6 +58,11 @@ pub(super) fn reads(is: &MemberIs) -> RequiredReads {
         MemberIs::ConfiguredLike { .. } | MemberIs::ConfiguredWith(_) => RequiredReads {
             members: true,
             configuration: true,
+            ..pods
+        },
+        MemberIs::WithItsFiles { .. } => RequiredReads {
+            members: true,
+            files: true,
             ..pods
         },
         MemberIs::InRange => RequiredReads::default(),
@@ -138,6 +144,9 @@ pub(super) fn judge(situation: &Situation<'_>, member: &PodName, is: &MemberIs) 
         }
         MemberIs::ConfiguredWith(entries) => configuration::judge_with(situation, member, entries),
         MemberIs::WithItsData { system_id } => has_its_data(situation, member, system_id.as_ref()),
+        MemberIs::WithItsFiles { bytes, earlier_pod } => {
+            files::judge(situation, member, *bytes, earlier_pod)
+        }
         MemberIs::WithoutClients => has_no_clients(situation, member),
     }
 }

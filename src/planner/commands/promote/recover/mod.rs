@@ -60,7 +60,7 @@ pub(super) fn plan(planning: &Planning<'_>, to: Option<&PodName>) -> Result<Plan
             .collect();
         let plan = Plan {
             accepted: request.overrides.accept(check_loss(&discarded, request))?,
-            summary: summary(newest, &discarded),
+            summary: summary(recovery, newest, &discarded),
             confirmations: confirmations(situation, &positions, &discarded),
             ..planning.empty_plan(Goal::Recover {
                 from: newest.member.clone(),
@@ -253,8 +253,14 @@ fn names(positions: &[&Position]) -> String {
     )
 }
 
-fn summary(newest: &Position, discarded: &[&Position]) -> Summary {
+fn summary(recovery: &dyn Recovery, newest: &Position, discarded: &[&Position]) -> Summary {
     let newest = &newest.member;
+    if let (Some(what), []) = (recovery.discards(), discarded) {
+        return Summary::of_data(format!(
+            "the last write may be LOST: {newest} has all data of the other members, but discards \
+             {what}"
+        ));
+    }
     if discarded.is_empty() {
         return Summary::promising(format!(
             "no data loss: {newest} has all data of the other members"

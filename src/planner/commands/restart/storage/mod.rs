@@ -255,11 +255,14 @@ fn other_sets_notes(
                     &set.meta.namespace,
                 ],
             );
-            notes.push(text!(
-                "{} of the same database keeps smaller volumes until {}",
-                set.display(),
-                resize
-            ));
+            notes.push(
+                text!(
+                    "{} of the same database keeps smaller volumes until {}",
+                    set.display(),
+                    resize
+                )
+                .essential(),
+            );
         }
     }
     notes
