@@ -235,7 +235,12 @@ pub(super) fn with_last_resort(
     }
 
     let is_paused = state.paused_writes().is_some();
-    let hint = match (state.way_back(), state.run.plan.new_primary()) {
+    let way_back = if state.has_rejected_primary() {
+        Some(WayBack::LastResort)
+    } else {
+        state.way_back()
+    };
+    let hint = match (way_back, state.run.plan.new_primary()) {
         (Some(WayBack::Lossless), Some(primary)) if state.can_return() => text!(
             "or start {primary} with its own volumes, which loses nothing: {}",
             command("undo", workload, location)

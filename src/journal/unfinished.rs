@@ -40,6 +40,8 @@ impl Journals<'_> {
             RunState::Running
         } else if run.on_interruption() != OnInterruption::Resume {
             RunState::NeedsUndo
+        } else if run.was_resumed() && in_effect.has_rejected_primary() {
+            RunState::NeedsOldVolumes
         } else {
             planner::migration_state(run, snapshot)
                 .or_else(|| in_effect.state_with_replaced_member())

@@ -110,6 +110,8 @@ pub enum RunState {
     NeedsUndo,
     /// Its next step is for a member that has other volumes now, and no undo leads past that.
     NeedsAbandon,
+    /// It is an exchange whose primary fails on the promoted volumes, also after a `resume`.
+    NeedsOldVolumes,
     /// It is a migration whose member has got another volume, because another user has deleted its
     /// PVC.
     NeedsOverride {

@@ -230,6 +230,28 @@ pub(crate) fn find(
                     ))
                     .next(context.plugin(Request::Abandon(set())))
             }
+            RunState::NeedsOldVolumes => {
+                let unfinished = finding(
+                    Severity::Critical,
+                    Code::UnfinishedRun,
+                    "has an unfinished run",
+                );
+                let undo = kubectl(
+                    "stateful undo {} --volume old -n {}",
+                    &[&set(), &context.namespace()],
+                );
+                unfinished
+                    .why("the primary runs on the promoted volumes, and `resume` has failed there")
+                    .option(
+                        "if it lacks its data, return to its old volumes, WITHOUT what it has \
+                         written since",
+                        Command::from(Call::Line(undo)),
+                    )
+                    .option(
+                        "otherwise repair it, and continue",
+                        context.plugin(Request::Resume(set())),
+                    )
+            }
             RunState::NeedsOverride { way_out, volume } => finding(
                 Severity::Critical,
                 Code::UnfinishedRun,

@@ -132,6 +132,23 @@ impl<'a> InEffect<'a> {
         }
     }
 
+    /// Whether the primary of an exchange runs on the promoted volumes, and a step has rejected it
+    /// there, as after a start script that empties them. No failover replaces a primary that
+    /// responds, so its old volumes are the only other way.
+    pub fn has_rejected_primary(&self) -> bool {
+        let last = self.run.entries.last().map(|entry| &entry.event);
+        let runs = |rebinding: &Rebinding| {
+            self.pod(&rebinding.member).is_some_and(Pod::is_ready)
+                && !self.has_old_volume(rebinding)
+        };
+        matches!(last, Some(JournalEvent::Failed { .. }))
+            && self.paused_writes().is_some()
+            && self.way_back().is_some()
+            && self.of_primary().is_some_and(|rebinding| {
+                runs(rebinding) && self.failed_node_of_own_data(rebinding).is_none()
+            })
+    }
+
     /// Whether a switchover by exchange that has failed takes its way back without a question.
     /// Once the primary has its new volumes, only an obstacle that `resume` cannot pass is worth
     /// the rebuild of the candidate.

@@ -123,6 +123,12 @@ impl Client<'_> {
         self.loops().acknowledged()
     }
 
+    /// Only the first `count` writes, and those from now on, remain expected.
+    pub(super) fn forget_after(&self, count: usize) {
+        let script = format!("sed -i '{},$d' /tmp/acknowledged", count + 1);
+        self.run(&script).expect("a shorter record");
+    }
+
     pub(super) fn run(&self, script: &str) -> Result<String, String> {
         let script = functions(self.world) + script;
         let result = self.namespace.exec("client", &["bash", "-c", &script]);

@@ -14,6 +14,9 @@ use crate::support::{CommandResult, Namespace, Node, Running, eventually, trunca
 /// The words with which the line `data` names a loss.
 const OF_A_LOSS: [&str; 2] = ["LOST", "LOSE"];
 
+/// The words with which it names the loss of only those writes that followed a change of volumes.
+const OF_LATER_WRITES: &str = "without later writes";
+
 /// The findings that only describe where the installation has its data.
 const OF_THE_STORAGE: [&str; 2] = ["data-without-pvc", "pvc-unused"];
 
@@ -75,6 +78,7 @@ impl<'w> Installation<'w> {
 
     pub(super) fn run(&self, job: &Job) -> Outcome {
         let earlier = self.accounts();
+        let written_before = self.client().acknowledged().len();
         let members = self.members();
         let report = self.namespace.report(self.world.set(), &[]);
         let primary = report["head"]["primaries"]["value"][0].as_str();
@@ -116,6 +120,13 @@ impl<'w> Installation<'w> {
         self.kubectl("uncordon node-1 node-2 node-3");
         if names_loss() {
             return Outcome::LostAsNamed;
+        }
+        let accounts = self.accounts();
+        if accounts
+            .difference(&earlier)
+            .any(|(_, line)| line.contains(OF_LATER_WRITES))
+        {
+            self.client().forget_after(written_before);
         }
         self.assert_all_writes();
         match result.code {

@@ -164,7 +164,7 @@ impl World {
             Storage::Claim => {}
             Storage::WipedClaim => {
                 // The plugin would carry an empty marker to the other volume.
-                let wipe = "grep -qx $HOSTNAME .owner || find . -mindepth 1 -delete; \
+                let wipe = "grep -qx $HOSTNAME .owner || rm -rf ./*; \
                             echo $HOSTNAME >.owner";
                 prepend(&mut pod["initContainers"], init_container(wipe));
             }
