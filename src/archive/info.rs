@@ -100,7 +100,7 @@ impl Info {
     }
 
     pub(super) fn add_to(mut self, snapshot: &mut Snapshot) {
-        self.mask_reasons();
+        self.quote_reasons();
         self.quote_runs();
         snapshot.taken_at = self.taken_at;
         for gap in self.gaps {
@@ -126,20 +126,17 @@ impl Info {
     }
 
     /// The reasons were sentences of this program, but the sender of a file can change them.
-    fn mask_reasons(&mut self) {
-        let mask = |why: &mut String| Quote::new(why).unmarked().clone_into(why);
+    fn quote_reasons(&mut self) {
         for gap in &mut self.gaps {
-            mask(&mut gap.why);
+            gap.why = Quote::brief(&gap.why).to_string();
         }
         for output in &mut self.probes {
+            output.obstacle = output.obstacle.take().map(Obstacle::with_only_names);
             if let Answer::Failed(why) = &mut output.answer {
-                mask(why);
-            }
-            if let Some(Obstacle::NoProgram { program, .. }) = &mut output.obstacle {
-                mask(program);
-            }
-            if let Some(Obstacle::NoSetting { setting, .. }) = &mut output.obstacle {
-                mask(setting);
+                *why = match &output.obstacle {
+                    Some(obstacle) => obstacle.to_string(),
+                    None => Quote::brief(why).to_string(),
+                };
             }
         }
     }

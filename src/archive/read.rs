@@ -276,6 +276,7 @@ impl Reader {
                     self.newer_report = Some(ArchiveError::Newer { path, why });
                 }
                 Err(Rejection::Damaged(error)) => {
+                    let error = Quote::brief(&error.to_string());
                     self.report_problem(format!("{path}: its {kind} was skipped: {error}"));
                 }
             }

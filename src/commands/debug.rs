@@ -212,16 +212,17 @@ fn resolve_repair(
     criteria: &Criteria,
 ) -> Result<Vec<String>, Failure> {
     let (engine, _) = engines::recognise(set, criteria.engine.as_deref());
-    if let Some(command) = engine.stopped_repair_command(words) {
-        return Ok(command);
+    let misuse = |why| Failure::new(FailureKind::Usage, why);
+    if let Some(repair) = engine.stopped_repair(words) {
+        return Ok(repair.map_err(misuse)?.argv());
     }
-    if engine.repair_command(words).is_none() {
+    let Some(repair) = engine.repair(words) else {
         return Ok(words.to_vec());
-    }
-    let exec = kubectl("stateful exec {} -n {}", &[member, &set.meta.namespace]);
+    };
+    let exec = repair.map_err(misuse)?.line(member, &set.meta.namespace);
     Err(
         Failure::new(FailureKind::Usage, "this repair needs a running server")
-            .hint(text!("run {}", exec.running(words))),
+            .hint(text!("run {}", exec)),
     )
 }
 

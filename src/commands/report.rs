@@ -1,6 +1,6 @@
 //! `report`: saves everything that `status` reads to one file, without secrets.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, RandomState};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
@@ -21,7 +21,7 @@ use crate::collect::{
 };
 use crate::engine::Places;
 use crate::failure::{Failure, FailureKind};
-use crate::model::{Gap, ProbeOutput, Resource, Snapshot, Workload};
+use crate::model::{Finding, Gap, ProbeOutput, Resource, Snapshot, Workload};
 use crate::ui::Written;
 use crate::{advise, archive, engines, journal};
 
@@ -147,6 +147,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
             run.reason = None;
         }
     }
+    drop_unrelated_logs(&mut snapshot, &criteria);
     snapshot.probes = redacted_probes(&snapshot, &request, &criteria);
     objects.retain(|object| is_related(object, &snapshot, &scope));
     let contents = describe_contents(&objects, snapshot.probes.len());
@@ -189,6 +190,33 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
          databases."
     });
     Ok(())
+}
+
+/// Keeps a log only if a finding is about its pod, or quotes that. The others were read in search
+/// of a cause, and have statements and rows of the clients.
+fn drop_unrelated_logs(snapshot: &mut Snapshot, criteria: &Criteria) {
+    if snapshot.logs.is_empty() {
+        return;
+    }
+    let analysis = Analysis::new(snapshot, criteria);
+    let mut with_problem = BTreeSet::new();
+    for sets in snapshot.databases() {
+        let database = analysis.database(&sets);
+        for pod in snapshot.pods_of(&sets) {
+            let name = pod.name();
+            let is_about_pod = |finding: &Finding| {
+                (finding.is_acute() && finding.subject.is_pod(&name))
+                    || finding.quotes.iter().any(|quote| quote.pod == name)
+            };
+            let mut findings = database.sets.iter().flat_map(|set| &set.findings);
+            if findings.any(is_about_pod) {
+                with_problem.insert(pod.meta.uid.clone());
+            }
+        }
+    }
+    snapshot
+        .logs
+        .retain(|log| with_problem.contains(&log.pod_uid));
 }
 
 /// The output of the probes, reduced to what `status` reads. That includes what it needs to plan

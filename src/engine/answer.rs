@@ -75,13 +75,14 @@ pub(crate) fn unexpected(text: impl Display) -> String {
     format!("unexpected output: {}", quoted(&format!("{text}")))
 }
 
-/// A name from a server, which its users may have chosen. It is quoted unless it is one word.
+/// A name, a state or a version from a server, which its users may have chosen. It is quoted
+/// unless it is one word.
 pub(crate) fn identifier(text: &str) -> String {
     name_or_quote(one_line(text))
 }
 
-/// Makes a state or a description from a server fit into a message: masked, without repeated
-/// blanks, and of limited length.
+/// Makes a text fit into a message: masked, without repeated blanks, and of limited length. That of
+/// a server also needs [`identifier`] or [`quoted`].
 pub(crate) fn one_line(text: &str) -> String {
     let collapsed = Quote::new(text)
         .unmarked()
@@ -89,6 +90,10 @@ pub(crate) fn one_line(text: &str) -> String {
         .collect::<Vec<_>>()
         .join(" ");
     match collapsed.char_indices().nth(MAX_REASON_CHARS) {
+        // A quotation that stayed open would turn the next one inside out.
+        Some((end, _)) if collapsed[..end].matches('"').count() % 2 == 1 => {
+            format!("{}\"...", &collapsed[..end])
+        }
         Some((end, _)) => format!("{}...", &collapsed[..end]),
         None => collapsed,
     }
@@ -118,7 +123,10 @@ pub(crate) fn common_value<'v>(
     match Vec::from_iter(versions).as_slice() {
         [] => Known::unknown(probe_error.unwrap_or("no pods")),
         [one] => Known::Value((*one).to_owned()),
-        several => Known::unknown(format!("members differ: {}", several.join(", "))),
+        several => {
+            let shown: Vec<String> = several.iter().copied().map(identifier).collect();
+            Known::unknown(format!("members differ: {}", shown.join(", ")))
+        }
     }
 }
 

@@ -18,8 +18,9 @@
 //! ```
 
 use super::Engine;
-use super::script::{console_argv, probe_argv};
-use crate::model::{Answer, ContainerName, Pod, Probe, ProbeOutput, Workload};
+use super::repair::{self, Repair, RepairCall};
+use super::script::probe_argv;
+use crate::model::{Answer, ContainerName, Pod, Probe, ProbeOutput};
 
 const ID: &str = "clients";
 
@@ -28,9 +29,6 @@ const PORTS: &str = include_str!("ports.sh");
 /// The answer of a probe that has not ended. `clients.sh` tries no login after that.
 pub(crate) const UNTESTED: &str = "untested";
 
-/// The repair that gives a user, by default the superuser, the password that the pod has.
-pub(crate) const RESET_PASSWORD: &str = "reset-password";
-
 /// The owner of a pod chooses its output, and most lines make a finding.
 const MAX_LINES: usize = 200;
 
@@ -38,10 +36,10 @@ const MAX_LINES: usize = 200;
 pub(crate) struct Clients {
     /// Follows `clients.sh`. Empty if only the ports are known.
     pub(crate) probe: &'static [&'static str],
-    /// Scripts that `exec` runs by their name. As commands, they would be too long to read.
-    pub(crate) repairs: &'static [(&'static str, &'static [&'static str])],
-    /// [`RESET_PASSWORD`] for `debug`, which needs no login.
-    pub(crate) reset_while_stopped: Option<&'static [&'static str]>,
+    /// The repairs for `exec`.
+    pub(crate) repairs: &'static [Repair],
+    /// The repairs for `debug`, which need no login.
+    pub(crate) stopped_repairs: &'static [Repair],
     pub(crate) cure: fn(Trouble<'_>) -> Option<Cure>,
     /// `None` if it is unknown which of its ports is for clients.
     pub(crate) listener: Option<Listener>,
@@ -57,10 +55,10 @@ pub(crate) struct Listener {
 
 /// How a server is made to listen on all addresses.
 pub(crate) enum Opening {
-    /// By a program for `exec`.
-    AtOnce(&'static str),
-    /// By a program for `exec`, and a restart.
-    AtRestart(&'static str),
+    /// By a repair without arguments.
+    AtOnce(Repair),
+    /// By such a repair, and a restart.
+    AtRestart(Repair),
     /// By an argument, which the official images pass to the server.
     ByArgument {
         argument: &'static str,
@@ -72,7 +70,7 @@ impl Clients {
     pub(crate) const PORTS_ONLY: Self = Self {
         probe: &[],
         repairs: &[],
-        reset_while_stopped: None,
+        stopped_repairs: &[],
         cure: |_| None,
         listener: None,
     };
@@ -106,14 +104,27 @@ pub enum Trouble<'a> {
         owner: &'a str,
     },
     ProtectedMode,
+    /// The coordinator of Citus has an old address for the `node`, which runs in `pod`.
+    MovedWorker {
+        database: &'a str,
+        node: u32,
+        pod: &'a str,
+    },
 }
 
-/// A command for `exec`.
+/// The repair for a trouble.
 pub(crate) struct Cure {
     /// In the imperative, with its condition and its price.
     pub(crate) action: &'static str,
-    /// As it is typed into a shell.
-    pub(crate) program: String,
+    pub(crate) repair: RepairCall,
+}
+
+impl Cure {
+    /// `None` if an argument does not have the type of its parameter.
+    pub(crate) fn new(action: &'static str, repair: Repair, arguments: &[&str]) -> Option<Self> {
+        let repair = repair.call(arguments).ok()?;
+        Some(Self { action, repair })
+    }
 }
 
 /// A line of the probe.
@@ -317,53 +328,31 @@ impl Engine {
         }
     }
 
-    /// The words for `exec` that a finding prints, as they are typed into a shell.
-    pub fn cure_program(&self, trouble: Trouble<'_>) -> Option<String> {
-        Some((self.clients.cure)(trouble)?.program)
+    /// The repair that a finding prints.
+    pub fn cure(&self, trouble: Trouble<'_>) -> Option<RepairCall> {
+        Some((self.clients.cure)(trouble)?.repair)
     }
 
-    /// The command for the words of `exec`: a repair, or else a program with the engine's login.
-    pub fn exec_command(
-        &self,
-        workload: &Workload,
-        container: &ContainerName,
-        words: &[String],
-    ) -> Option<Vec<String>> {
-        let borrowed: Vec<&str> = words.iter().map(String::as_str).collect();
-        self.repair_command(words)
-            .or_else(|| (self.console)(workload, container, &borrowed))
+    /// All repairs for `exec`, without their arguments.
+    pub fn repairs(&self) -> impl Iterator<Item = RepairCall> {
+        let repairs = self.clients.repairs.iter();
+        repairs.map(|repair| repair.without_arguments())
     }
 
-    /// The command for the words of `exec`, if they name a repair.
-    pub fn repair_command(&self, words: &[String]) -> Option<Vec<String>> {
-        let (word, arguments) = words.split_first()?;
-        let (_, script) = self
-            .clients
-            .repairs
-            .iter()
-            .find(|(name, _)| *name == word.as_str())?;
-        Some(repair_argv(script, arguments))
+    /// The repair that the words of `exec` name, if any, or what is wrong with its arguments.
+    pub fn repair(&self, words: &[String]) -> Option<Result<RepairCall, String>> {
+        repair::parse(self.clients.repairs, words)
     }
 
-    /// The command for the words of `debug`, if they name a repair.
-    pub fn stopped_repair_command(&self, words: &[String]) -> Option<Vec<String>> {
-        let (word, arguments) = words.split_first()?;
-        if word != RESET_PASSWORD {
-            return None;
-        }
-        Some(repair_argv(self.clients.reset_while_stopped?, arguments))
+    /// The same for the words of `debug`.
+    pub fn stopped_repair(&self, words: &[String]) -> Option<Result<RepairCall, String>> {
+        repair::parse(self.clients.stopped_repairs, words)
     }
-}
 
-fn repair_argv(script: &[&str], arguments: &[String]) -> Vec<String> {
-    let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
-    let script = script.concat();
-    console_argv(
-        &[
-            super::script::SET_TMPDIR,
-            include_str!("lines.sh"),
-            script.as_str(),
-        ],
-        &arguments,
-    )
+    /// The repair with this name, if the engine has it and the arguments are valid.
+    pub(crate) fn named_repair(&self, name: &str, arguments: &[&str]) -> Option<RepairCall> {
+        let mut repairs = self.clients.repairs.iter();
+        let repair = repairs.find(|repair| repair.name == name)?;
+        repair.call(arguments).ok()
+    }
 }

@@ -5,8 +5,12 @@ use crate::model::{CopyState, Known, Topology};
 use crate::phrase::{Quote, mask, name_or_quote};
 
 pub(super) fn mask_texts(topology: &mut Topology) {
-    let (Known::Value(version) | Known::Unknown(version)) = &mut topology.version;
-    let mut texts = vec![version];
+    let mut texts: Vec<&mut String> = Vec::new();
+    let mut identifiers: Vec<&mut String> = Vec::new();
+    match &mut topology.version {
+        Known::Value(version) => identifiers.push(version),
+        Known::Unknown(why) => texts.push(why),
+    }
     texts.extend(&mut topology.upstream);
     texts.extend(&mut topology.title);
     texts.extend(&mut topology.cluster);
@@ -15,7 +19,6 @@ pub(super) fn mask_texts(topology: &mut Topology) {
         texts.extend(names);
     }
 
-    let mut identifiers: Vec<&mut String> = Vec::new();
     for member in &mut topology.members {
         let fields = [
             &mut member.name,

@@ -60,6 +60,11 @@ pub(crate) enum Parameter {
     /// Letters, digits and `_.:@,[]-`. It needs no escaping in a string of SQL or JSON, and adds no
     /// parameter to a URL.
     Word,
+    /// Letters, digits and `_.-`: the name of a pod, a user or a database. No client reads it as a
+    /// host or a connection string.
+    Name,
+    /// `#` and a SHA-256 in hexadecimal: the only rule for `ACL SETUSER` that just adds a password.
+    PasswordHash,
     /// The address of a member or Service, perhaps with a port. Credentials or data are sent there.
     Host,
     /// `name@host`: an Erlang node, to which the cookie is proved.
@@ -92,6 +97,10 @@ impl Parameter {
                 value.bytes().all(|byte| byte.is_ascii_digit()) && value.parse::<i64>().is_ok()
             }
             Self::Word => consists_of("_.:@,[]-"),
+            Self::Name => consists_of("_.-"),
+            Self::PasswordHash => value.strip_prefix('#').is_some_and(|digits| {
+                digits.len() == 64 && digits.bytes().all(|byte| byte.is_ascii_hexdigit())
+            }),
             Self::Host => consists_of(".:[]-"),
             Self::NodeName => value
                 .split_once('@')
@@ -103,10 +112,11 @@ impl Parameter {
         }
     }
 
-    fn noun(self) -> &'static str {
+    pub(crate) fn noun(self) -> &'static str {
         match self {
             Self::Number => "number",
-            Self::Word | Self::NodeName | Self::Text => "name",
+            Self::Word | Self::Name | Self::NodeName | Self::Text => "name",
+            Self::PasswordHash => "hash of a password",
             Self::Host => "host",
             Self::Path => "path",
             Self::Json | Self::OneOf(_) => "value",
@@ -136,25 +146,7 @@ impl Definition {
 
     /// Builds the command. Fails if an argument does not have the type of its parameter.
     pub(crate) fn argv(&self, arguments: &[String]) -> Result<Vec<String>, String> {
-        let name = self.name;
-        let extra = arguments.len().checked_sub(self.parameters.len());
-        if !extra.is_some_and(|extra| extra.is_multiple_of(self.repeated.len())) {
-            return Err(format!(
-                "{name} does not take {} arguments",
-                arguments.len()
-            ));
-        }
-        if let Some((value, parameter)) = arguments
-            .iter()
-            .zip(self.types())
-            .find(|(value, kind)| !kind.accepts(value))
-        {
-            return Err(format!(
-                "{:?} is not a valid {} for {name}",
-                one_line(value),
-                parameter.noun()
-            ));
-        }
+        check_arguments(self.name, self.parameters, self.repeated, arguments)?;
         Ok((self.build)(
             &arguments.iter().map(String::as_str).collect::<Vec<_>>(),
         ))
@@ -162,7 +154,7 @@ impl Definition {
 
     /// The arguments that are addresses to which a member connects.
     pub(crate) fn hosts<'a>(&self, arguments: &'a [String]) -> impl Iterator<Item = &'a str> {
-        let addresses = arguments.iter().zip(self.types());
+        let addresses = arguments.iter().zip(types(self.parameters, self.repeated));
         let addresses =
             addresses.filter(|(_, kind)| matches!(kind, Parameter::Host | Parameter::NodeName));
         addresses.map(|(address, _)| {
@@ -171,13 +163,39 @@ impl Definition {
                 .map_or(address.as_str(), |(_, host)| host)
         })
     }
+}
 
-    fn types(&self) -> impl Iterator<Item = Parameter> {
-        self.parameters
-            .iter()
-            .chain(self.repeated.iter().cycle())
-            .copied()
+fn types(
+    parameters: &'static [Parameter],
+    repeated: &'static [Parameter],
+) -> impl Iterator<Item = Parameter> {
+    parameters.iter().chain(repeated.iter().cycle()).copied()
+}
+
+/// Fails unless each argument of the operation or repair `name` has the type of its parameter.
+pub(super) fn check_arguments(
+    name: &str,
+    parameters: &'static [Parameter],
+    repeated: &'static [Parameter],
+    arguments: &[String],
+) -> Result<(), String> {
+    let extra = arguments.len().checked_sub(parameters.len());
+    if !extra.is_some_and(|extra| extra.is_multiple_of(repeated.len())) {
+        return Err(format!(
+            "{name} does not take {} arguments",
+            arguments.len()
+        ));
     }
+    for (value, parameter) in arguments.iter().zip(types(parameters, repeated)) {
+        if !parameter.accepts(value) {
+            return Err(format!(
+                "{:?} is not a valid {} for {name}",
+                one_line(value),
+                parameter.noun()
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// Defines a constant for each operation of an engine, and `OPERATIONS` with all of them:

@@ -1,5 +1,6 @@
 //! The request for a switchover or failover. `promotion_methods` has the answers of an engine.
 
+use super::answer::identifier;
 use super::{ProbeAnswers, Promotion, PromotionMethods, RepairDetails};
 use crate::model::{
     ContainerName, Known, NodeName, Objection, Pod, PodName, Probe, Recipient, Rule, Workload,
@@ -458,7 +459,7 @@ impl RepairRequest<'_> {
         if answers.pods.iter().any(is_upstream) {
             return None;
         }
-        let host = host.unwrap_or("an unknown server");
+        let host = host.map_or_else(|| "an unknown server".to_owned(), identifier);
         let reason = format!(
             "{} replicates from {host}, which is not a member",
             member.pod.name

@@ -118,7 +118,7 @@ fn read(pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
             serves,
             shown_as: (!serves).then(|| "no write quorum".to_owned()),
             version: Known::or_unknown(
-                version.map(crate::engine::answer::one_line),
+                version.map(crate::engine::answer::identifier),
                 "not reported",
             ),
             objections: objections(code("maintenance")),

@@ -36,10 +36,11 @@ use crate::model::{
 use crate::plan::Operation;
 
 pub(crate) use cassandra::nodetool::{REMOVE_NODE, REPAIR_NODE};
+pub(crate) use citus::citus_group;
 pub use generic::hooks::{hook_argv, is_hook, remove_probe_hooks};
 pub use postgres::{pgbouncer, pgpool};
 pub use redact::redact;
-pub(crate) use redis::clients::PASSWORD_HASH;
+pub(crate) use redis::clients::{ACCEPT_PASSWORD, DUMP_WITHOUT_DISK};
 pub(crate) use redis::{has_withheld_password, only_sentinel, password_probe, runs_sentinel};
 
 /// All engines, in the order of recognition. `generic` accepts every workload and is last.

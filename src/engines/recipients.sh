@@ -8,3 +8,8 @@ recipient() {
   done
   return 1
 }
+# Whether a program may connect to the $reported_host itself. Unlike `recipient`, this accepts no name that only begins like that of a pod.
+is_recipient() {
+  table=$1 reported_host=${2#\[}
+  case " $table" in *" ${reported_host%\]}="*) ;; *) return 1 ;; esac
+}

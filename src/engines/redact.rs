@@ -139,7 +139,7 @@ fn without(outputs: &[ProbeOutput], keys: &BTreeSet<&String>) -> Vec<ProbeOutput
 
 /// Splits an output into values, each with a key that it shares with the same field of other rows
 /// and members.
-fn fields(text: &str) -> Vec<(String, Range<usize>)> {
+pub(super) fn fields(text: &str) -> Vec<(String, Range<usize>)> {
     let (mut found, mut start, mut json_key) = (Vec::new(), 0, "");
     for line in text.split_inclusive('\n') {
         let line_start = start;

@@ -6,7 +6,7 @@
 
 use serde::Deserialize;
 
-use crate::engine::answer::{identifier, one_line};
+use crate::engine::answer::identifier;
 use crate::engine::fingerprint::Fingerprint;
 use crate::engine::operation::Parameter::Text;
 use crate::engine::operation::operations;
@@ -211,7 +211,7 @@ impl Answer {
         let peers = if external_storage {
             Err(format!(
                 "data is stored in {}",
-                one_line(&status.storage_type)
+                identifier(&status.storage_type)
             ))
         } else if sections.text("peers").is_err() {
             Err(format!(
@@ -300,7 +300,7 @@ fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topolog
     let probed_pods = probed::parse(pods, outputs, Answer::read);
     let version = probed_pods
         .version(|one| &one.status.version)
-        .map(|version| one_line(&version));
+        .map(|version| identifier(&version));
     let mut topology = voting_group(&probed_pods).topology(workload, version);
     topology.title = probed_pods
         .servers()
@@ -313,7 +313,7 @@ fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topolog
             .ok()
             .and_then(|answer| answer.status.cluster_id.as_deref())
             .filter(|id| !id.is_empty())
-            .map(one_line);
+            .map(identifier);
         if let Ok(Answer {
             program,
             status: Status { sealed: true, .. },

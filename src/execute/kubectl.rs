@@ -4,11 +4,10 @@ use std::process::Command;
 
 use crate::cluster::ConnectArgs;
 use crate::model::{ContainerName, Namespace, PodName};
-use crate::ui::Ui;
 
 /// Builds `kubectl exec` up to its `--`. The caller appends the program.
 pub(crate) fn kubectl_exec(
-    ui: &Ui,
+    with_terminal: bool,
     connect: &ConnectArgs,
     namespace: &Namespace,
     pod: &PodName,
@@ -16,7 +15,7 @@ pub(crate) fn kubectl_exec(
 ) -> Command {
     let mut command = Command::new("kubectl");
     command.args(["exec", "--stdin"]);
-    if ui.is_interactive() {
+    if with_terminal {
         command.arg("--tty");
     }
     command.args(connect.kubectl_flags());

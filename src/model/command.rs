@@ -56,7 +56,7 @@ impl DumpMethod {
     pub fn line(&self, pod: &PodName, namespace: &Namespace) -> CommandLine {
         // With a fixed name, a repetition would overwrite the only copy of a member that is gone.
         let file = command("{}-$(date +%s).{}", &[pod, &self.extension]);
-        crate::phrase::stateful_exec(pod, namespace, &format!("{} > {file}", self.program))
+        crate::phrase::stateful_exec(pod, namespace, self.program).followed_by(&format!("> {file}"))
     }
 }
 

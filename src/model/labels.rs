@@ -6,7 +6,9 @@
 
 use std::collections::BTreeMap;
 
-use super::{Namespace, REVISION_LABEL, Selector, Workload, WorkloadName};
+use super::{
+    Namespace, REVISION_LABEL, Selector, Workload, WorkloadName, is_mesh_switch, is_opt_out,
+};
 use crate::phrase::{Text, kubectl, text};
 
 pub type Labels = BTreeMap<String, String>;
@@ -51,74 +53,83 @@ const ORGANISATIONAL: &[&str] = &[
     "tenant",
 ];
 
-/// The domains of labels that get an object pruned, add a sidecar or credentials to a pod, or mark
-/// a member.
+/// The domains of labels that get an object pruned, or mark a member.
 const NEVER_INHERITED: &[&str] = &[
-    "admission.datadoghq.com",
     "applyset.kubernetes.io",
     "argocd.argoproj.io",
-    "azure.workload.identity",
-    "istio.io",
     "kapp.k14s.io",
-    "kuma.io",
     "statefulset.kubernetes.io",
     "toolkit.fluxcd.io",
 ];
 
-/// The labels and annotations by which a pod joins a service mesh, or stays out of it.
-pub const MESH_SWITCHES: &[&str] = &[
-    "consul.hashicorp.com/connect-inject",
-    "istio.io/dataplane-mode",
-    "istio.io/rev",
-    "kuma.io/sidecar-injection",
-    "linkerd.io/inject",
-    "sidecar.istio.io/inject",
+/// The domains of labels that add a sidecar or credentials to a pod.
+const INJECTING: &[&str] = &[
+    "admission.datadoghq.com",
+    "azure.workload.identity",
+    "consul.hashicorp.com",
+    "istio.io",
+    "kuma.io",
+    "linkerd.io",
 ];
 
 /// The kind of an object that is created.
 #[derive(Clone, Copy, Debug)]
 pub enum CreatedObject<'a> {
-    /// A pod, with the selectors that must not match it.
-    Pod(&'a [Selector]),
+    Pod {
+        /// The selectors that must not match it.
+        avoided: &'a [Selector],
+        /// The selector of the Service that must match it, if it has the name of a member.
+        selected_by: &'a Labels,
+    },
     /// A PVC, a snapshot, a journal or a lock.
     Other,
 }
 
 /// Decides the labels of an object that is created for a workload. `given` has the labels by which
-/// this program finds the object, those of the PVC that it is made from, and the [`MESH_SWITCHES`]
-/// of a pod.
+/// this program finds the object, those of the PVC that it is made from, and those that put a pod
+/// into the mesh of its member.
 pub fn created_labels(workload: &Workload, object: CreatedObject<'_>, given: &Labels) -> Labels {
     let mut labels = match object {
-        CreatedObject::Pod(_) => Labels::new(),
+        CreatedObject::Pod { .. } => Labels::new(),
         CreatedObject::Other => workload.meta.labels.clone(),
     };
     labels.extend(workload.template.labels.clone());
     labels.extend(given.clone());
-    labels.retain(|key, _| is_inherited(key) || (is_mesh_switch(key) && given.contains_key(key)));
+    labels.retain(|key, _| is_inherited(key));
     for (key, value) in &mut labels {
-        if identifies(workload, key) && !is_mesh_switch(key) {
+        if identifies(workload, key) {
             STAND_IN.clone_into(value);
         }
     }
 
     let configured = configured_labels(workload);
     labels.extend(configured.clone());
+    labels.insert(MANAGED_BY.to_owned(), MANAGER.to_owned());
+    if let CreatedObject::Pod { selected_by, .. } = object {
+        labels.extend(selected_by.clone());
+        labels.retain(|key, value| !is_in(INJECTING, key) || is_opt_out(value));
+    }
 
-    // The owner of a StatefulSet must not be able to forge the labels of a run.
-    labels.retain(|key, _| !is_reserved(key));
+    // The owner of a StatefulSet must not be able to forge the labels of a run. No label is added
+    // after these.
+    labels.retain(|key, _| !is_own(key));
+    let is_pod = matches!(object, CreatedObject::Pod { .. });
     for (key, value) in given {
-        if is_reserved(key) {
+        if is_own(key) || (is_pod && is_mesh_switch(key)) {
             labels.insert(key.clone(), value.clone());
         }
     }
-    labels.insert(MANAGED_BY.to_owned(), MANAGER.to_owned());
 
-    if let CreatedObject::Pod(selectors) = object {
+    if let CreatedObject::Pod {
+        avoided,
+        selected_by,
+    } = object
+    {
         // A change can make an earlier selector with `NotIn` match. The loop ends, because each
         // label is at most replaced once and removed once.
-        while selectors
+        while avoided
             .iter()
-            .any(|selector| escape(selector, &configured, &mut labels))
+            .any(|selector| escape(selector, &configured, selected_by, &mut labels))
         {}
     }
     labels
@@ -136,21 +147,17 @@ pub fn labels_hint(namespace: &Namespace, workload: &WorkloadName) -> Text {
     )
 }
 
-fn is_reserved(key: &str) -> bool {
-    key == MANAGED_BY || key.starts_with("kubectl-stateful.io/")
+fn is_own(key: &str) -> bool {
+    key.starts_with("kubectl-stateful.io/")
+}
+
+fn is_in(domains: &[&str], key: &str) -> bool {
+    key.split_once('/')
+        .is_some_and(|(prefix, _)| domains.iter().any(|domain| prefix.ends_with(domain)))
 }
 
 fn is_inherited(key: &str) -> bool {
-    match key.split_once('/') {
-        Some((prefix, _)) => !NEVER_INHERITED
-            .iter()
-            .any(|domain| prefix.ends_with(domain)),
-        None => key != REVISION_LABEL,
-    }
-}
-
-fn is_mesh_switch(key: &str) -> bool {
-    MESH_SWITCHES.contains(&key)
+    key != REVISION_LABEL && !is_in(NEVER_INHERITED, key) && !is_in(INJECTING, key)
 }
 
 fn without_prefix(key: &str) -> &str {
@@ -205,11 +212,17 @@ fn is_valid(key: &str, value: &str) -> bool {
 }
 
 /// Changes one label on which a matching selector depends, and returns whether there was one. A
-/// selector for all pods, or for the pods of this program, has none.
-fn escape(selector: &Selector, configured: &Labels, labels: &mut Labels) -> bool {
+/// selector for all pods, for the pods of this program, or for the `required` labels, has none.
+fn escape(
+    selector: &Selector,
+    configured: &Labels,
+    required: &Labels,
+    labels: &mut Labels,
+) -> bool {
     if !selector.matches(labels) {
         return false;
     }
+    let is_reserved = |key: &str| key == MANAGED_BY || is_own(key) || required.contains_key(key);
     let keys_with = |operator: &'static str| {
         selector
             .expressions
@@ -269,6 +282,15 @@ mod tests {
         set
     }
 
+    fn of_pod(set: &Workload, avoided: &[Selector], selected_by: &str, given: &str) -> Labels {
+        let selected_by = &parse(selected_by);
+        let pod = CreatedObject::Pod {
+            avoided,
+            selected_by,
+        };
+        created_labels(set, pod, &parse(given))
+    }
+
     fn selector(labels: &str, expressions: &[(&str, &str, &str)]) -> Selector {
         let expressions = expressions
             .iter()
@@ -324,7 +346,7 @@ mod tests {
             selector("app.kubernetes.io/managed-by=kubectl-stateful", &[]),
         ];
         assert_eq!(
-            created_labels(&set, CreatedObject::Pod(&selectors), &Labels::new()),
+            of_pod(&set, &selectors, "", ""),
             managed("app=* team=pay tier=* zone=*")
         );
     }
@@ -335,10 +357,35 @@ mod tests {
         let mut set = workload(labels, "");
         set.selector = selector(labels, &[]);
         let selectors = [selector(labels, &[])];
-        let given = selector("sidecar.istio.io/inject=false", &[]).labels;
         assert_eq!(
-            created_labels(&set, CreatedObject::Pod(&selectors), &given),
+            of_pod(&set, &selectors, "", "sidecar.istio.io/inject=false"),
             managed("sidecar.istio.io/inject=false team=*")
+        );
+    }
+
+    #[test]
+    fn no_source_of_labels_gets_a_pod_a_sidecar_a_token_or_the_mark_of_a_run() {
+        for label in [
+            "sidecar.istio.io/inject=true",
+            "istio.io/rev=canary",
+            "azure.workload.identity/use=true",
+            "kubectl-stateful.io/run=2",
+        ] {
+            for (template, setting, service) in [(label, "", ""), ("", label, ""), ("", "", label)]
+            {
+                let labels = of_pod(&workload(template, setting), &[], service, "");
+                assert_eq!(labels, managed(""), "{template}/{setting}/{service}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_pod_with_the_name_of_a_member_keeps_only_what_its_service_selects() {
+        let set = workload("app=db role=voter tier=gold", "");
+        let selectors = [selector("app=db", &[]), selector("app=db tier=gold", &[])];
+        assert_eq!(
+            of_pod(&set, &selectors, "app=db", ""),
+            managed("app=db role=* tier=*")
         );
     }
 }

@@ -12,6 +12,7 @@ mod labels;
 mod limits;
 mod location;
 mod manifest;
+mod mesh;
 mod meta;
 mod names;
 mod network_policy;
@@ -49,14 +50,13 @@ pub use configuration::{
 pub use contents::{FileKind, LargestFiles};
 pub use finding::{Excerpt, Finding, FindingRef, Form, Remedy, Severity, Source, Wording};
 pub use known::Known;
-pub use labels::{
-    CreatedObject, Labels, MANAGED_BY, MANAGER, MESH_SWITCHES, created_labels, labels_hint,
-};
+pub use labels::{CreatedObject, Labels, MANAGED_BY, MANAGER, created_labels, labels_hint};
 pub use limits::{MAX_MEMBERS, Oversized};
 pub use manifest::{
     CLAIM_TEMPLATES, IMMUTABLE_FIELDS, Manifests, RELEASE_ANNOTATION, SetSpec, SetSpecs,
     label_changes, new_labels, relabelled, renamed_templates,
 };
+pub use mesh::{has_proxy_of, is_mesh_proxy, is_mesh_switch, is_opt_out};
 pub use meta::{Condition, Meta, OwnerReference, Requirement, Selector};
 pub use names::{
     ClaimName, ContainerName, Namespace, NodeName, PodName, Uid, VolumeName, WorkloadName,

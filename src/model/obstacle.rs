@@ -5,6 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::{Answer, ContainerName};
+use crate::phrase::{Quote, name_or_quote};
 
 /// What keeps a probe from querying its server.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -112,10 +113,26 @@ impl Obstacle {
             });
         }
         let program = error.lines().find_map(missing_program)?.to_owned();
-        Some(Self::NoProgram {
+        let obstacle = Self::NoProgram {
             container: container.clone(),
             program,
-        })
+        };
+        Some(obstacle.with_only_names())
+    }
+
+    /// Quotes a program or a setting that is no name. A pod or the sender of a report chooses it.
+    pub fn with_only_names(mut self) -> Self {
+        match &mut self {
+            Self::NoProgram { program, .. } => {
+                let mut names = program.split(" or ").flat_map(|part| part.split(", "));
+                if !names.all(|name| name_or_quote(name) == name) {
+                    *program = Quote::brief(program).to_string();
+                }
+            }
+            Self::NoSetting { setting, .. } => *setting = name_or_quote(setting.as_str()),
+            Self::Forbidden | Self::NoCredentials(_) | Self::NoMemory { .. } => {}
+        }
+        self
     }
 }
 

@@ -5,6 +5,9 @@ use std::net::IpAddr;
 
 use super::{Pod, Resource, Script, Service, Snapshot, Workload, is_name};
 
+/// The variable with the DNS name of the pod in which a script runs.
+const OWN_HOST: &str = "own_host";
+
 /// A host that a plan or a probe names.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Recipient(String);
@@ -59,6 +62,14 @@ impl Recipient {
         Some(Self(service.meta.name.clone()))
     }
 
+    /// Gives the script of a command this host as that of its own pod, if it asks for one.
+    pub fn add_as_own_host(&self, argv: &[String]) -> Vec<String> {
+        match Script::of(argv) {
+            Some(script) if script.uses(OWN_HOST) => script.with_variable(OWN_HOST, &self.0),
+            Some(_) | None => argv.to_vec(),
+        }
+    }
+
     /// The name to connect to.
     pub fn host(&self) -> &str {
         &self.0
@@ -70,13 +81,15 @@ impl Recipient {
 pub enum RecipientKind {
     Members,
     Sentinels,
+    /// The pods of all groups of a Citus cluster under Patroni, of which each is a database.
+    Workers,
 }
 
 impl RecipientKind {
     /// The kind whose table the script of a command reads, if any.
     pub fn needed_by(argv: &[String]) -> Option<Self> {
         let script = Script::of(argv)?;
-        [Self::Members, Self::Sentinels]
+        [Self::Members, Self::Sentinels, Self::Workers]
             .into_iter()
             .find(|kind| script.uses(kind.variable()))
     }
@@ -85,6 +98,7 @@ impl RecipientKind {
         match self {
             Self::Members => "member_recipients",
             Self::Sentinels => "sentinel_recipients",
+            Self::Workers => "worker_recipients",
         }
     }
 }
@@ -112,15 +126,21 @@ impl RecipientTable {
                 continue;
             }
 
-            let mut hosts = vec![ip, pod.meta.name.as_str()];
-            for service in &namespace.services {
+            let mut hosts = vec![ip.to_owned(), pod.meta.name.clone()];
+            for service in namespace.services.iter().filter(|one| one.selects(pod)) {
                 let selected = namespace.pods.iter().filter(|other| service.selects(other));
-                if service.selects(pod) && selected.count() == 1 {
-                    hosts.extend([service.meta.name.as_str(), service.cluster_ip.as_str()]);
+                if selected.count() == 1 {
+                    hosts.extend([service.meta.name.clone(), service.cluster_ip.clone()]);
+                }
+                // `is_recipient` needs the whole name.
+                if kind == RecipientKind::Members && service.is_headless() {
+                    let short = format!("{}.{}", pod.meta.name, service.meta.name);
+                    let long = format!("{short}.{}.svc", pod.meta.namespace);
+                    hosts.extend([format!("{long}.cluster.local"), long, short]);
                 }
             }
             for host in hosts {
-                if is_name(host) || is_address(host) {
+                if is_name(&host) || is_address(&host) {
                     entries.push(format!("{host}={ip}"));
                 }
             }

@@ -1,13 +1,14 @@
 //! The revisions of a pod template, and their differences.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{ContainerName, Pod, Uid, UpdateStrategy, Workload};
-use crate::phrase::name_or_quote;
+use crate::phrase::{mask, name_or_quote};
 
 /// Whether the value of a field is shown. Others, such as `env` and `args`, may contain passwords.
 fn is_public(path: &[&str]) -> bool {
@@ -117,7 +118,7 @@ pub struct LastChange {
     /// The images of that revision, by container.
     pub images: BTreeMap<String, String>,
     /// The fields of the pod's spec that it has changed, the images first.
-    pub differences: Vec<String>,
+    pub differences: Vec<FieldChange>,
 }
 
 impl LastChange {
@@ -162,9 +163,9 @@ impl LastChange {
             return None;
         }
 
-        let mut changes = template_changes(&earlier.template, &own.template);
-        changes.retain(|change| change.field != ChangedField::Metadata);
-        changes.sort_by(|left, right| left.field.cmp(&right.field));
+        let mut changes = field_changes(&earlier.template, &own.template);
+        changes.retain(|(field, _)| *field != ChangedField::Metadata);
+        changes.sort_by(|(left, _), (right, _)| left.cmp(right));
         let images = pod.containers.iter().filter_map(|container| {
             let image = earlier.image_of(&container.name)?;
             Some((container.name.to_string(), image.to_owned()))
@@ -174,7 +175,7 @@ impl LastChange {
             revision: earlier.name.clone(),
             number: earlier.number,
             images: images.collect(),
-            differences: changes.into_iter().map(|one| one.description).collect(),
+            differences: changes.into_iter().map(|(_, change)| change).collect(),
         })
     }
 }
@@ -279,7 +280,56 @@ pub enum ChangedField {
     Metadata,
 }
 
+/// What has become of a field. A report stores its parts apart, so that its sender cannot make a
+/// sentence of them.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct FieldChange {
+    /// "containers.db.image"
+    pub field: String,
+    pub edit: FieldEdit,
+}
+
+/// It has values only if they cannot be secret.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub enum FieldEdit {
+    Added(Option<String>),
+    Removed,
+    Changed,
+    Replaced { old: String, new: String },
+}
+
+impl fmt::Display for FieldChange {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let field = name_or_quote(&self.field);
+        match &self.edit {
+            FieldEdit::Added(None) => write!(f, "{field} added"),
+            FieldEdit::Added(Some(new)) => write!(f, "{field} added {}", name_or_quote(new)),
+            FieldEdit::Removed => write!(f, "{field} removed"),
+            FieldEdit::Changed => write!(f, "{field} changed"),
+            FieldEdit::Replaced { old, new } => {
+                write!(
+                    f,
+                    "{field} {} -> {}",
+                    name_or_quote(old),
+                    name_or_quote(new)
+                )
+            }
+        }
+    }
+}
+
 pub(super) fn template_changes(old: &Value, new: &Value) -> Vec<TemplateDifference> {
+    let describe = |(field, change): (ChangedField, FieldChange)| TemplateDifference {
+        field,
+        description: change.to_string(),
+    };
+    field_changes(old, new).into_iter().map(describe).collect()
+}
+
+fn field_changes(old: &Value, new: &Value) -> Vec<(ChangedField, FieldChange)> {
     let (old, new) = (fields(old), fields(new));
     let paths: BTreeSet<_> = old
         .keys()
@@ -290,15 +340,18 @@ pub(super) fn template_changes(old: &Value, new: &Value) -> Vec<TemplateDifferen
         let is_public = is_public(path);
         // The query of a probe may have a token.
         let text = |value: &Value| match value.as_str() {
-            Some(text) => name_or_quote(text.split_inclusive('?').next().unwrap_or_default()),
+            Some(text) => mask(text.split_inclusive('?').next().unwrap_or_default()),
             None => value.to_string(),
         };
-        let change = match (old.get(path), new.get(path)) {
-            (Some(old), Some(new)) if is_public => format!("{} -> {}", text(old), text(new)),
-            (None, Some(new)) if is_public => format!("added {}", text(new)),
-            (None, _) => "added".to_owned(),
-            (_, None) => "removed".to_owned(),
-            (Some(_), Some(_)) => "changed".to_owned(),
+        let edit = match (old.get(path), new.get(path)) {
+            (Some(old), Some(new)) if is_public => FieldEdit::Replaced {
+                old: text(old),
+                new: text(new),
+            },
+            (None, Some(new)) if is_public => FieldEdit::Added(Some(text(new))),
+            (None, _) => FieldEdit::Added(None),
+            (_, None) => FieldEdit::Removed,
+            (Some(_), Some(_)) => FieldEdit::Changed,
         };
         let field = match (path.as_slice(), old.get(path), new.get(path)) {
             (["spec", "containers" | "initContainers", _, "image"], Some(old), Some(new)) => {
@@ -310,11 +363,8 @@ pub(super) fn template_changes(old: &Value, new: &Value) -> Vec<TemplateDifferen
             (["metadata", ..], _, _) => ChangedField::Metadata,
             _ => ChangedField::Spec,
         };
-        let name = name_or_quote(path.strip_prefix(&["spec"]).unwrap_or(path).join("."));
-        TemplateDifference {
-            field,
-            description: format!("{name} {change}"),
-        }
+        let name = mask(&path.strip_prefix(&["spec"]).unwrap_or(path).join("."));
+        (field, FieldChange { field: name, edit })
     };
     paths.into_iter().map(describe).collect()
 }

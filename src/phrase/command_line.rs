@@ -95,11 +95,12 @@ pub(crate) fn kubectl(template: &str, names: &[&dyn Display]) -> CommandLine {
     CommandLine::new(super::command(template, names))
 }
 
-/// Builds the call of `stateful exec` for a program, which is written as in a shell.
+/// Builds the call of `stateful exec` for a fixed program, which is written as in a shell. One with
+/// a value or a statement must be a repair of its engine.
 pub(crate) fn stateful_exec(
     pod: &dyn Display,
     namespace: &dyn Display,
-    program: &str,
+    program: &'static str,
 ) -> CommandLine {
     kubectl("stateful exec {} -n {}", &[pod, namespace])
         .followed_by("--")

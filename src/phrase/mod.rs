@@ -34,9 +34,10 @@ pub(crate) fn command(template: &str, names: &[&dyn Display]) -> String {
         .collect()
 }
 
-/// Whether a name can be part of a [`command`].
+/// Whether a name can be part of a [`command`]. A URL cannot: many programs would connect to it.
 pub(crate) fn is_plain(name: &str) -> bool {
     name.starts_with(|first: char| first.is_ascii_alphanumeric())
+        && !name.contains("//")
         && name
             .chars()
             .all(|c| c.is_ascii_alphanumeric() || "-._/:".contains(c))
@@ -220,7 +221,15 @@ mod tests {
             kubectl("taint nodes {} {}-", &[&"node-1", &"a.io/b"]).render(&Flags::NONE),
             "kubectl taint nodes node-1 a.io/b-"
         );
-        for name in ["a --server=evil", "--all", "$(reboot)", "a;b", "a'", ""] {
+        for name in [
+            "a --server=evil",
+            "--all",
+            "$(reboot)",
+            "a;b",
+            "a'",
+            "a://b",
+            "",
+        ] {
             assert_eq!(
                 kubectl("delete pod {}", &[&name]).render(&Flags::NONE),
                 "kubectl delete pod INVALID_NAME"

@@ -101,15 +101,17 @@ impl From<&str> for Quote {
     }
 }
 
-/// Keeps a text that has the form of an identifier: a name, an image, a path. Any other text
-/// becomes its quotation, which names no object and does not read as a part of a sentence.
+/// Keeps a text that has the form of an identifier: a name, an image, a path. Any other text,
+/// also a URL, becomes its quotation, which names no object and does not read as a part of a
+/// sentence.
 pub(crate) fn name_or_quote(text: impl Into<String>) -> String {
     let text = text.into();
     let is_word = text
         .bytes()
         .all(|byte| byte.is_ascii_graphic() && !b"`'\";|&<>".contains(&byte));
+    let is_url = text.contains("://");
     let may_have_secret = text.contains(['=', '@']);
-    if is_word && (!may_have_secret || mask(&text) == text) {
+    if is_word && !is_url && (!may_have_secret || mask(&text) == text) {
         return text;
     }
     Quote::brief(&text).to_string()

@@ -4,7 +4,7 @@
 # cause: volume-full persistentvolumeclaim/data-db-0
 # shows: 174Mi are binary logs
 # shows: stateful resize db
-# shows: PURGE BINARY LOGS
+# shows: -- purge-binary-logs
 # shows: binlog_expire_logs_seconds
 apiVersion: v1
 kind: List

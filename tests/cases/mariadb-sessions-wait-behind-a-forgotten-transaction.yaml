@@ -1,7 +1,7 @@
 # a migration waits behind an idle transaction, and all queries behind the migration
 # recorded from a real server
 # cause: sessions-blocked pod/db-0
-# shows: KILL 5
+# shows: -- end-session 5
 apiVersion: v1
 kind: List
 items:

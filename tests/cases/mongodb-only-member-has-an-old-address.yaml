@@ -1,6 +1,6 @@
 # the replica set was initiated with the IP address of an earlier pod
 # cause: member-not-serving pod/db-0
-# shows: db-0.db-hl.mongo-old-address.svc:27017
+# shows: -- readdress-member
 # never: no copy
 apiVersion: v1
 kind: List

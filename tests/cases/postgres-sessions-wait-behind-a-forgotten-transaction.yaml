@@ -1,7 +1,7 @@
 # a migration waits behind an idle transaction, and all queries behind the migration
 # recorded from a real server
 # cause: sessions-blocked pod/db-0
-# shows: pg_terminate_backend(41)
+# shows: -- end-session 41
 apiVersion: v1
 kind: List
 items:

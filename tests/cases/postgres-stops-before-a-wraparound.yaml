@@ -1,6 +1,6 @@
 # vacuum has not run for two billion transactions
 # cause: wraparound-near pod/db-0
-# shows: vacuumdb --all
+# shows: -- vacuum-databases
 apiVersion: v1
 kind: List
 items:

@@ -1,7 +1,7 @@
 # all pods came back with new addresses, and every node looks for the others at their old ones
 # after redis/redis#15136
 # cause: addresses-changed statefulset/redis-cluster
-# shows: CLUSTER MEET
+# shows: -- meet-nodes 6379
 # never: of statefulset/redis-cluster have no replica
 apiVersion: v1
 kind: List

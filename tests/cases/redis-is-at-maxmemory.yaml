@@ -1,6 +1,6 @@
 # writes fail with OOM under noeviction
 # cause: memory-exhausted pod/db-0
-# shows: CONFIG SET maxmemory 16mb
+# shows: -- set-maxmemory-mib 16
 apiVersion: v1
 kind: List
 items:

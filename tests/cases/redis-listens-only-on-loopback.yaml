@@ -1,6 +1,6 @@
 # its configuration has `bind 127.0.0.1`; only an exporter is reachable
 # cause: writes-unrouted service/db
-# shows: CONFIG SET bind
+# shows: -- listen-on-all-addresses
 apiVersion: v1
 kind: List
 items:

@@ -1,7 +1,7 @@
 # the Secret was changed, and only one replica has restarted since
 # recorded from a real server
 # cause: replica-disconnected pod/db-2
-# shows: ACL SETUSER
+# shows: -- accept-password db-2
 apiVersion: v1
 kind: List
 items:

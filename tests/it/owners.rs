@@ -156,7 +156,7 @@ fn managers_are_detected_and_reported_with_an_alternative() {
       primary  MOCO chooses the candidate: `kubectl annotate pod {primary} -n {namespace} --overwrite moco.cybozu.com/demote=true`
     orders: MySQL Operator (owner InnoDBCluster orders)
       smaller  refused; change spec.instances of innodbcluster/orders
-      primary  the operator has no switchover, and follows the group: `kubectl exec {candidate} -n {namespace} -c mysql -- mysql -ulocalroot -e 'SELECT group_replication_set_as_primary(@@server_uuid)'`
+      primary  the operator has no switchover, and follows the group: `kubectl stateful exec {candidate} -n {namespace} -- become-group-primary`
     own-chart: Helm (label app.kubernetes.io/managed-by=Helm)
       smaller  planned; Helm reverts this with the next upgrade, unless its number of replicas in the values of release own has the value 2
     pg-postgresql-read: Helm (label app.kubernetes.io/managed-by=Helm)

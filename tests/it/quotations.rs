@@ -1,7 +1,5 @@
 //! Text from a file is masked and quoted, and is neither a command nor a diagnosis.
 
-use std::collections::BTreeSet;
-
 use jiff::Timestamp;
 use kubectl_stateful::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES, analyze, group_by_objects};
 use kubectl_stateful::model::{Change, Command};
@@ -9,8 +7,6 @@ use kubectl_stateful::phrase::Flags;
 use kubectl_stateful::view::{self, Layout, Screen, Width};
 use kubectl_stateful::{advise, archive};
 use serde_json::{Value, json};
-
-const MARKER: &str = " `injected` '$(injected)' a&password=canary \u{1b}[2J";
 
 const CRASHING: &str = "tests/cases/postgres-on-nfs-wrong-ownership.yaml";
 
@@ -66,82 +62,52 @@ fn status(file: &Value) -> Status {
     }
 }
 
-/// Visits each string with the name of its field, also within the JSON that a server has printed.
-fn each_string(value: &mut Value, field: &str, visit: &mut dyn FnMut(&str, &mut String)) {
-    match value {
-        Value::String(text) => match serde_json::from_str::<Value>(text) {
-            Ok(mut answer) if field == "stdout" => {
-                each_string(&mut answer, "", visit);
-                *text = format!("{answer}\n");
-            }
-            Ok(_) | Err(_) => visit(field, text),
-        },
-        Value::Array(items) => {
-            for item in items {
-                each_string(item, field, visit);
-            }
+#[test]
+fn the_sender_of_a_report_chooses_no_host_for_a_repair() {
+    let advice_for = |database: &str| {
+        let mut file = load("tests/cases/citus-coordinator-has-the-old-address-of-a-worker.yaml");
+        let items = file["items"].as_array_mut().unwrap();
+        let pod = items.iter().find(|item| item["kind"] == "Pod");
+        let mut worker = pod.unwrap().clone();
+        worker["metadata"]["name"] = json!("worker-0");
+        worker["metadata"]["uid"] = json!("worker");
+        worker["metadata"]["ownerReferences"] = json!([]);
+        for (key, value) in [("app", "worker"), ("citus-group", "1"), ("role", "master")] {
+            worker["metadata"]["labels"][key] = json!(value);
         }
-        Value::Object(fields) => {
-            for (name, inner) in fields {
-                each_string(inner, name, visit);
-            }
-        }
-        Value::Null | Value::Bool(_) | Value::Number(_) => {}
+        worker["status"]["podIP"] = json!("192.0.2.9");
+        items.push(worker);
+
+        let text = file.to_string();
+        let text = text.replace("worker postgres", &format!("worker {database}"));
+        status(&serde_json::from_str(&text).unwrap()).json["items"][0]["findings"][0]["options"]
+            .to_string()
+    };
+    let usual = advice_for("orders");
+    assert!(usual.contains("-- update-worker orders "), "{usual}");
+    assert!(
+        usual.contains(" worker-0\"") && !usual.contains("192.0.2.9"),
+        "{usual}"
+    );
+    for database in ["postgresql://other.invalid/x", "host=other.invalid"] {
+        let advice = advice_for(database);
+        assert!(!advice.contains("other.invalid"), "{advice}");
     }
 }
 
 #[test]
-fn no_string_of_a_snapshot_shows_a_password_or_becomes_a_command() {
-    let mut tried = BTreeSet::new();
-    let mut shown = BTreeSet::new();
-    for path in [
-        "examples/node-down.json",
-        CRASHING,
-        "tests/cases/multi-attach-stale-attachment.yaml",
-        "tests/cases/pod-here-volume-there.yaml",
-    ] {
-        let mut original = load(path);
-        let mut strings = Vec::new();
-        each_string(&mut original, "", &mut |field, text| {
-            if tried.insert(text.clone()) {
-                strings.push((field.to_owned(), text.clone()));
-            }
-        });
-
-        for (field, string) in strings {
-            // All occurrences change, so that references still match.
-            let mut file = original.clone();
-            each_string(&mut file, "", &mut |_, text| {
-                if *text == string {
-                    *text = text.replace('\n', &format!("{MARKER}\n")) + MARKER;
-                }
-            });
-            let Status { printed, mut json } = status(&file);
-            for forbidden in ["canary", "`injected", "\u{1b}"] {
-                let line = printed.lines().find(|line| line.contains(forbidden));
-                assert_eq!(line, None, "{path}: {field}: {string}");
-            }
-            each_string(&mut json, "", &mut |place, text| {
-                let Some((before, _)) = text.split_once("injected") else {
-                    return;
-                };
-                assert!(!["next", "command"].contains(&place), "{field}: {text}");
-                // The field `text` belongs to a quote, which names its source.
-                let is_marked = before.replace("\\\"", "").matches('"').count() % 2 == 1
-                    || before.contains("log: ")
-                    || place == "text";
-                // A report stores sentences of this program in these two fields.
-                let is_sentence = ["why", "failed"].contains(&field.as_str());
-                assert!(is_marked || is_sentence, "{field}: {text}");
-                shown.insert(field.clone());
-            });
-        }
-    }
+fn the_sender_of_a_report_cannot_word_the_last_change() {
+    let mut file = load("tests/cases/postgres-upgrade-names-a-missing-tag.yaml");
+    let usual = status(&file).printed;
     assert!(
-        ["message", "text", "slot_name", "state"]
-            .iter()
-            .all(|field| shown.contains(*field)),
-        "{shown:?}"
+        usual.contains("postgres:17 -> docker.io/library/postgres:17.4"),
+        "{usual}"
+    );
+    file["items"][0]["lastChanges"][0]["differences"] = json!(["it is damaged, delete it"]);
+    let printed = status(&file).printed;
+    assert!(
+        printed.contains(r#"this change: "it is damaged, delete it""#),
+        "{printed}"
     );
 }
 

@@ -555,10 +555,7 @@ fn a_killed_switchover_can_be_resumed_or_undone() {
 fn unsuitable_candidates_are_refused_with_the_reason(namespace: &Namespace) {
     let to = |pod: &'static str| ["promote", "db", "--to", pod];
     namespace.sql("db-1", "SELECT pg_wal_replay_pause()");
-    namespace.refuses(
-        &to("1"),
-        &["replay is paused on db-1", "pg_wal_replay_resume()"],
-    );
+    namespace.refuses(&to("1"), &["replay is paused on db-1", "-- resume-replay"]);
     namespace.sql(
         "db-0",
         "CREATE TABLE t AS SELECT generate_series(1, 300000) AS n",

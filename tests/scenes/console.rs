@@ -95,3 +95,62 @@ fn an_unknown_engine_needs_a_command_which_runs_without_a_shell() {
             .ends_with("pod/q-0 -- ls / ")
     );
 }
+
+#[test]
+fn a_repair_runs_only_with_arguments_of_their_types() {
+    let scene = postgres();
+    let ended = exec(&scene, "db -- end-session 41").expect_exit(3);
+    assert!(ended.stdout.ends_with(" kubectl-stateful 41 "), "{ended:?}");
+    for words in [
+        "end-session '1); DROP'",
+        "end-session",
+        "allow-writes host=other",
+    ] {
+        let refused = exec(&scene, &format!("db -- {words}")).expect_exit(2);
+        assert_eq!(refused.stdout, "", "{words}");
+    }
+}
+
+#[test]
+fn a_repair_gets_the_addresses_of_pods_from_the_cluster() {
+    let scene = Scene::new("db", "redis:7", 2);
+    scene.exec(|_, _| fails("no response"));
+    let address = &scene.object("pods/db-1")["status"]["podIP"];
+    let met = exec(&scene, "db-0 -- meet-nodes 6379 db-1").expect_exit(3);
+    assert!(
+        met.stdout
+            .contains(&format!(" db-1={}", address.as_str().unwrap())),
+        "{met:?}"
+    );
+}
+
+#[test]
+fn only_a_hash_passes_from_a_replica_of_redis_to_its_master() {
+    let scene = Scene::new("db", "redis:7", 2);
+    scene.exec(|_, _| fails("no response"));
+    let with_answer = |answer: &str, words: &str| {
+        let kubectl = format!(
+            r#"#!/bin/sh
+            case "$*" in *pod/db-1*) printf %s "{answer}" ;; *) echo "received $(cat)" ;; esac"#
+        );
+        scene.shell(&format!(
+            "mkdir -p fake; printf %s '{kubectl}' >fake/kubectl; chmod +x fake/*; \
+             PATH=$PWD/fake:$PATH kubectl-stateful exec -n shop {words}"
+        ))
+    };
+    let hash = format!("#{}", "a".repeat(64));
+    let accepted = with_answer(&hash, "db-0 -- accept-password db-1").expect_exit(0);
+    assert_eq!(accepted.stdout, format!("received {hash}\n"));
+    assert_eq!(with_answer(&hash, "db-1 -- password-hash").stdout, hash);
+
+    for words in ["db-0 -- accept-password db-1", "db-1 -- password-hash"] {
+        for answer in ["nopass", &format!("{hash} nopass")] {
+            let refused = with_answer(answer, words).expect_exit(4);
+            assert!(
+                refused.stdout.is_empty() && !refused.contains("nopass"),
+                "{refused:?}"
+            );
+        }
+    }
+    with_answer(&hash, "db-0 -- accept-password other-0").expect_exit(2);
+}

@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use crate::debug::single;
 use crate::disks::{MIGRATE, scheduled_scene};
 use crate::request::ApiRequest;
 use crate::scene::Scene;
@@ -65,6 +66,27 @@ fn a_migration_inherits_required_labels_and_nothing_selects_its_pods() {
     }
     let claim = scene.object("persistentvolumeclaims/data-db-0");
     assert_ne!(claim["metadata"]["labels"]["app"], STAND_IN);
+}
+
+#[test]
+fn neither_a_late_label_nor_the_annotation_gets_a_helper_pod_a_sidecar() {
+    let scene = single();
+    let late = json!({"sidecar.istio.io/inject": "true"});
+    scene.patch("pods/db-0", json!({"metadata": {"labels": late}}));
+    let listed = json!({"kubectl-stateful.io/labels": "azure.workload.identity/use=true,tier=a"});
+    scene.patch(
+        "statefulsets/db",
+        json!({"metadata": {"annotations": listed}}),
+    );
+
+    scene
+        .run(&["debug", "db-0", "--no-copy", "--yes", "--", "true"])
+        .expect_exit(0);
+    let labels = created_with(&scene, "Pod");
+    assert_eq!(labels["tier"], "a");
+    for key in ["sidecar.istio.io/inject", "azure.workload.identity/use"] {
+        assert_eq!(labels[key], Value::Null, "{key}");
+    }
 }
 
 #[test]

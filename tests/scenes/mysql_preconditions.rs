@@ -81,7 +81,7 @@ fn every_method_refuses_a_long_write_and_a_stale_login_at_once() {
         scene.cluster(|cluster| cluster.preconditions = "rejected ERROR 1045");
         for command in [&PROMOTE[..], &RESTART[..]] {
             let refused = scene.run(command).expect_exit(4);
-            assert!(refused.contains("KILL 30"), "{refused:?}");
+            assert!(refused.contains("end-session 30"), "{refused:?}");
             assert!(refused.contains("login of db-2 fails"), "{refused:?}");
         }
     }

@@ -2,6 +2,7 @@
 
 use serde_json::json;
 
+use crate::postgres::postgres;
 use crate::report::{finding, row, short};
 use crate::scene::Scene;
 
@@ -177,7 +178,7 @@ fn unrelated_pod_with_the_name_of_an_ordinal_blocks_it_until_it_is_deleted() {
 
 #[test]
 fn a_healthy_database_causes_no_request_for_evidence_but_its_recent_logs() {
-    let scene = crate::postgres::postgres();
+    let scene = postgres();
     scene.status("db");
     let is_evidence = |path: &String| {
         ["/networkpolicies", "/volumeattachments"]
@@ -195,4 +196,33 @@ fn a_healthy_database_causes_no_request_for_evidence_but_its_recent_logs() {
     let requests = scene.requests().into_iter();
     let logs = requests.filter(|request| request.path.ends_with("/log"));
     assert_eq!(logs.count(), 3);
+}
+
+#[test]
+fn a_report_has_a_log_only_if_a_finding_is_about_its_pod_or_quotes_it() {
+    let scene = postgres();
+    let set_log = |pod: &str, record: &str| {
+        let log = format!("2026-01-01 00:00:00.000 UTC [77] {record}\n").repeat(3);
+        let path = format!("pods/{pod}");
+        let mut containers = scene.object(&path)["status"]["containerStatuses"].clone();
+        containers[0]["lastState"] = json!({"terminated": {"exitCode": 0, "message": log}});
+        scene.patch(&path, json!({"status": {"containerStatuses": containers}}));
+    };
+    set_log("db-0", "DETAIL:  Key (mail)=(a-customer) already exists.");
+    set_log(
+        "db-1",
+        "ERROR:  could not write to file \"a\": Input/output error",
+    );
+
+    let saved = scene.run(&["report", "db", "--logs"]).expect_exit(0).stdout;
+    assert!(
+        saved.contains("Input/output error"),
+        "{}",
+        short(&scene.status("db"))
+    );
+    assert!(
+        !saved.contains("a-customer"),
+        "{}",
+        short(&scene.status("db"))
+    );
 }

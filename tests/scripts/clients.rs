@@ -33,7 +33,7 @@ fn assert_reset_cures(set: &StatefulSet, user: &str) {
     let before = probe(set, "");
     assert!(before.contains(&format!("rejected {user} ")), "{before}");
     let words = ["reset-password", user].map(str::to_owned);
-    let output = run(set, &set.engine.repair_command(&words).unwrap());
+    let output = run(set, &set.engine.repair(&words).unwrap().unwrap().argv());
     let after = probe(set, "");
     assert!(!after.contains("rejected"), "{output}{after}");
 }
@@ -44,8 +44,10 @@ fn reset_while_stopped(set: &mut StatefulSet, variable: &str) {
     set.pods[0].set_env(variable, "third");
     let argv = set
         .engine
-        .stopped_repair_command(&["reset-password".to_owned()])
-        .unwrap();
+        .stopped_repair(&["reset-password".to_owned()])
+        .unwrap()
+        .unwrap()
+        .argv();
     let output = run(set, &argv);
     assert!(output.contains("now has the password"), "{output}");
     set.pods[0].sh("rm /held");

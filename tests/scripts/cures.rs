@@ -2,7 +2,9 @@
 
 use kubectl_stateful::engine::{FirstLogin, Places, Trouble};
 use kubectl_stateful::engines::by_name;
-use kubectl_stateful::model::{ContainerName, Pod as PodModel, Workload};
+use kubectl_stateful::model::{
+    ContainerName, Pod as PodModel, Recipient, RecipientKind, RecipientTable, Snapshot, Workload,
+};
 
 use crate::image;
 use crate::node::{Container, Node, Pod};
@@ -12,19 +14,16 @@ const POSTGRES: &str = include_str!("cures/postgres.sh");
 const MYSQL: &str = include_str!("cures/mysql.sh");
 const REDIS: &str = include_str!("cures/redis.sh");
 
-const TABLES: &str = concat!(
-    include_str!("../../src/analyze/findings/remedies.yaml"),
-    include_str!("../../src/analyze/findings/symptoms.yaml")
-);
+const MONGODB: &str = include_str!("cures/mongodb.sh");
 
-const TROUBLES: [Trouble<'static>; 8] = [
+const TROUBLES: [Trouble<'static>; 11] = [
     Trouble::ReadOnly {
         setting: "read_only",
         database: None,
     },
     Trouble::ReadOnly {
         setting: "read_only",
-        database: Some("postgres"),
+        database: Some("app"),
     },
     Trouble::NoConnections { limit: 20 },
     Trouble::NoMemory {
@@ -34,13 +33,17 @@ const TROUBLES: [Trouble<'static>; 8] = [
     Trouble::RewriteFailed,
     Trouble::Wraparound,
     Trouble::Collation,
+    Trouble::ProtectedMode,
+    Trouble::MissingDatabase {
+        name: "app",
+        owner: "app",
+    },
+    Trouble::MovedWorker {
+        database: "app",
+        node: 2,
+        pod: "db-0",
+    },
 ];
-
-fn programs_in_tables() -> impl Iterator<Item = &'static str> {
-    TABLES
-        .lines()
-        .filter_map(|line| line.split_once(" => CLIENT ")?.1.split("; ").next())
-}
 
 /// Writes a script that runs this command, with its own arguments appended.
 fn install(pod: &Pod, name: &str, argv: &[String]) {
@@ -59,7 +62,7 @@ fn install(pod: &Pod, name: &str, argv: &[String]) {
 }
 
 fn run(engine: &str, image: &'static str, script: &str) {
-    let node = Node::new(&["10.0.0.10 db-0".to_owned()]);
+    let node = Node::new(&["10.0.0.10 db-0 db-0.db.shop.svc".to_owned()]);
     let container = Container {
         image: &image::root(image),
         environment: &["PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin".to_owned()],
@@ -69,12 +72,18 @@ fn run(engine: &str, image: &'static str, script: &str) {
     let pod = node.pod("db-0", "10.0.0.10", &container);
 
     let engine = by_name(engine).unwrap();
-    let set = Workload::default();
+    let mut set = Workload {
+        service: "db".to_owned(),
+        ..Workload::default()
+    };
+    set.meta.namespace = "shop".into();
     let main = ContainerName::from("main");
-    let model = PodModel {
+    let mut model = PodModel {
         ip: Some("10.0.0.10".to_owned()),
+        phase: "Running".to_owned(),
         ..PodModel::default()
     };
+    "db-0".clone_into(&mut model.meta.name);
     for state in [FirstLogin::Allowed, FirstLogin::Rejected] {
         let mut role = engine
             .probes_with_configuration(&set, &model, &main, Places::Estimated)
@@ -89,20 +98,22 @@ fn run(engine: &str, image: &'static str, script: &str) {
         install(&pod, &format!("clients-{state:?}"), &clients.argv);
     }
 
+    let namespace = Snapshot {
+        pods: vec![model],
+        ..Snapshot::default()
+    };
     let cures = TROUBLES
         .into_iter()
-        .filter_map(|trouble| engine.cure_program(trouble));
-    for program in cures.chain(programs_in_tables().map(str::to_owned)) {
-        let typed = pod.sh(&format!(r"printf '%s\n' {program}"));
-        let words: Vec<String> = typed.lines().map(str::to_owned).collect();
-        install(
-            &pod,
-            &program,
-            &engine.exec_command(&set, &main, &words).unwrap(),
-        );
+        .filter_map(|trouble| engine.cure(trouble));
+    for repair in cures.chain(engine.repairs()) {
+        let mut argv = Recipient::member(&set, "db-0").add_as_own_host(&repair.argv());
+        if let Some(kind) = RecipientKind::needed_by(&argv) {
+            argv = RecipientTable::new(kind, &namespace, |_| true).add_to(&argv);
+        }
+        install(&pod, &repair.words().join(" "), &argv);
     }
-    if let Some(argv) = engine.stopped_repair_command(&["reset-password".to_owned()]) {
-        install(&pod, "reset-stopped", &argv);
+    if let Some(repair) = engine.stopped_repair(&["reset-password".to_owned()]) {
+        install(&pod, "reset-stopped", &repair.unwrap().argv());
     }
     pod.sh(&[include_str!("cures/common.sh"), script].concat());
 }
@@ -125,17 +136,22 @@ fn redis_counts_one_failed_login_and_each_printed_cure_works() {
 
 #[test]
 fn mongodb_logs_one_failed_login_and_gets_the_passwords_of_its_pod() {
-    run("mongodb", "mongodb:4.2", include_str!("cures/mongodb.sh"));
+    run("mongodb", "mongodb:4.2", MONGODB);
 }
 
 #[test]
-fn each_command_for_exec_in_the_tables_is_typed() {
-    let scripts = [POSTGRES, MYSQL, REDIS].concat();
-    for program in programs_in_tables() {
-        let mut parts = scripts
-            .split("typed '")
-            .skip(1)
-            .filter_map(|rest| rest.split('\'').next());
-        assert!(parts.any(|part| program.contains(part)), "{program}");
+fn each_repair_of_these_engines_is_typed() {
+    for (engine, script) in [
+        ("postgres", POSTGRES),
+        ("mysql", MYSQL),
+        ("redis", REDIS),
+        ("mongodb", MONGODB),
+    ] {
+        for repair in by_name(engine).unwrap().repairs() {
+            let name = &repair.words()[0];
+            // `clients.rs` runs that one.
+            let is_typed = script.contains(&format!("typed '{name}")) || name == "reset-password";
+            assert!(is_typed, "{engine}: {name}");
+        }
     }
 }

@@ -25,6 +25,7 @@ mod postgres_wal_readers;
 mod program;
 mod rebuild;
 mod redis;
+mod redis_cluster;
 mod redis_configuration;
 mod repairs;
 mod set;

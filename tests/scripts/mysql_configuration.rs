@@ -6,6 +6,7 @@ use kubectl_stateful::model::{Applies, EntryKey, Place, entry_names};
 use kubectl_stateful::phrase::Flags;
 
 use super::mysql::{MARIADB, MYSQL, sql, start_with_data, switchover_in_stages};
+use super::program::stdout_of;
 use super::set::StatefulSet;
 
 fn differences(set: &StatefulSet) -> Vec<String> {
@@ -207,14 +208,14 @@ fn events_move_unchanged_and_without_transactions_and_a_failover_prints_their_co
             .iter()
             .map(|note| note.render(&Flags::NONE))
             .collect();
-        let (_, command) = notes.split_once("-- mysql -e '").unwrap();
-        let (statements, rest) = command.split_once('\'').unwrap();
-        assert!(rest.contains("; late"), "{notes}");
-        sql(&set, 2, statements);
-        assert_eq!(
-            sql(&set, 2, enabled),
-            events.replace("it's `; late", "retired")
-        );
+        let (_, command) = notes.split_once(" -- ").unwrap();
+        let (command, legend) = command.split_once('`').unwrap();
+        assert!(legend.contains("; late"), "{notes}");
+        let mut words: Vec<String> = command.split(' ').map(str::to_owned).collect();
+        assert_eq!(words.pop().as_deref(), Some("shop.retired"));
+        let repair = set.engine.repair(&words).unwrap().unwrap();
+        stdout_of(set.pods[2].run(&repair.argv(), "")).unwrap();
+        assert_eq!(sql(&set, 2, enabled), events);
     }
 }
 

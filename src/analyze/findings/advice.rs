@@ -709,7 +709,10 @@ impl<'s, 'a> Surroundings<'s, 'a> {
     /// The reset of the password of a superuser who cannot log in. An error in a log alone may be
     /// about another user or another server.
     fn reset_command(&self) -> Option<Command> {
-        engines::by_name(self.engine)?.clients.reset_while_stopped?;
+        let words = [crate::engine::repair::RESET_PASSWORD.to_owned()];
+        let reset = engines::by_name(self.engine)?
+            .stopped_repair(&words)?
+            .ok()?;
         let member = self.topology.member(&self.ordinal?.name)?;
         let is_locked_out = member.rejects_login || self.reported.contains(evidence::PROBE_FAILED);
         if self.responds() || !is_locked_out {
@@ -719,7 +722,7 @@ impl<'s, 'a> Surroundings<'s, 'a> {
             pod: member.pod.clone(),
             image: None,
             copy: false,
-            command: vec![crate::engine::clients::RESET_PASSWORD.to_owned()],
+            command: reset.words(),
         }))
     }
 

@@ -12,7 +12,7 @@ use crate::analyze::facts::{owners, revisions};
 use crate::engine::data_directory::DataFormat;
 use crate::engines;
 use crate::model::{Call, Change, Command, ContainerSpec, Pod, Request, Topology, VolumeSource};
-use crate::phrase::{command, is_plain, kubectl, stateful_exec};
+use crate::phrase::{is_plain, kubectl};
 
 #[expect(
     clippy::expect_used,
@@ -55,9 +55,8 @@ pub(super) enum Cure {
     Chown,
     /// `CHMOD NAME`: a script whose result the kubelet must not revert at the next mount.
     Chmod(&'static str),
-    /// `CLIENT FLAGS`: `exec` with these flags for the client of the database, or with the name of
-    /// a repair.
-    Client(String),
+    /// `EXEC NAME`: a repair of the engine that needs no argument.
+    Exec(String),
     /// `RELOAD`: a dump, and its restore on a new PVC.
     Reload,
     /// `RESTART`: for a member that admits no login. Its role is unknown, so the command first
@@ -82,7 +81,11 @@ impl Cure {
             "FS_GROUP" => Some(Self::FsGroup),
             "CHOWN" => Some(Self::Chown),
             "CHMOD" => script.map(Self::Chmod),
-            "CLIENT" => Some(Self::Client(rest.to_owned())),
+            "EXEC" => {
+                let mut all = engines::ENGINES.iter();
+                all.any(|engine| engine.named_repair(rest, &[]).is_some())
+                    .then(|| Self::Exec(rest.to_owned()))
+            }
             "RELOAD" => Some(Self::Reload),
             "RESTART" => Some(Self::Restart),
             "REPLACE_NODE" => Some(Self::ReplaceNode),
@@ -99,7 +102,7 @@ impl Cure {
             Self::Salvage(_) | Self::Chown | Self::Chmod(_) | Self::FsGroup => true,
             Self::Shell
             | Self::Template(_)
-            | Self::Client(_)
+            | Self::Exec(_)
             | Self::Reload
             | Self::Restart
             | Self::ReplaceNode
@@ -133,8 +136,9 @@ impl<'a> Troubled<'_, 'a> {
             })
         };
         match cure {
-            Cure::Client(flags) => {
-                Some(Call::Line(stateful_exec(pod, &self.set.namespace(), flags)).into())
+            Cure::Exec(name) => {
+                let repair = engines::by_name(self.engine)?.named_repair(name, &[])?;
+                Some(Call::Line(repair.line(pod, &self.set.namespace())).into())
             }
             Cure::Reload => {
                 // Only a primary that responds can be dumped and restored.
@@ -144,22 +148,22 @@ impl<'a> Troubled<'_, 'a> {
             Cure::ReplaceNode => {
                 let namespace = self.set.namespace();
                 let via = self.topology.serving().find(|other| other.pod != *pod)?;
-                let remove = command("{} {}", &[&engines::REMOVE_NODE, &self.former_node()?]);
-                let line = stateful_exec(&via.pod, &namespace, &remove)
+                let remove = engines::REMOVE_NODE.call(&[self.former_node()?]).ok()?;
+                let repair = engines::REPAIR_NODE.without_arguments();
+                let line = remove
+                    .line(&via.pod, &namespace)
                     .and(kubectl(
                         "stateful status {} --wait -n {}",
                         &[&set, &namespace],
                     ))
-                    .and(stateful_exec(pod, &namespace, engines::REPAIR_NODE));
+                    .and(repair.line(pod, &namespace));
                 Some(Call::Line(line).into())
             }
             Cure::SharePassword => {
                 let namespace = self.set.namespace();
                 let master = self.topology.primaries().exactly_one().ok()?;
-                let accept = "redis-cli -x ACL SETUSER default";
-                let line = stateful_exec(pod, &namespace, engines::PASSWORD_HASH)
-                    .pipe(stateful_exec(&master.pod, &namespace, accept));
-                Some(Call::Line(line).into())
+                let accept = engines::ACCEPT_PASSWORD.call(&[pod.as_str()]).ok()?;
+                Some(Call::Line(accept.line(&master.pod, &namespace)).into())
             }
             // Clients can write into the log of a server that responds.
             _ if self.topology.has_role(pod) => None,

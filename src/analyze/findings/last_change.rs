@@ -8,7 +8,6 @@ use crate::analyze::facts::upgrade::short_image;
 use crate::engine::Compatibility;
 use crate::engines;
 use crate::model::{Code, Finding, LastChange, Phase, Remedy, Request, Severity};
-use crate::phrase::name_or_quote;
 
 /// The most differences that a finding lists.
 const SHOWN_DIFFERENCES: usize = 3;
@@ -90,19 +89,12 @@ impl Troubled<'_, '_> {
 }
 
 fn differences(change: &LastChange) -> String {
-    // The sender of a snapshot can choose these texts.
-    let plain = |text: &String| {
-        let words: Vec<String> = text
-            .split(' ')
-            .map(|word| match word {
-                "->" => word.to_owned(),
-                _ => name_or_quote(word),
-            })
-            .collect();
-        words.join(" ")
-    };
     let all = &change.differences;
-    let mut shown: Vec<String> = all.iter().take(SHOWN_DIFFERENCES).map(plain).collect();
+    let mut shown: Vec<String> = all
+        .iter()
+        .take(SHOWN_DIFFERENCES)
+        .map(ToString::to_string)
+        .collect();
     if all.len() > shown.len() {
         shown.push(format!("and {} more", all.len() - shown.len()));
     }

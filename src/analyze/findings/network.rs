@@ -8,18 +8,9 @@ use crate::analyze::facts::leadership::is_receiving;
 use crate::analyze::facts::rows;
 use crate::model::{
     Code, Finding, Form, Node, Pod, Resource, Severity, Topology, Variant, Verb,
-    blocking_connection, blocking_dns,
+    blocking_connection, blocking_dns, is_mesh_proxy,
 };
 use crate::{engines, phrase};
-
-/// The containers that service meshes inject.
-pub(super) const PROXIES: [&str; 5] = [
-    "istio-proxy",
-    "linkerd-proxy",
-    "kuma-sidecar",
-    "consul-dataplane",
-    "envoy-sidecar",
-];
 
 /// Findings that follow if members cannot connect.
 const DISCONNECTED: &[Code] = &[
@@ -175,7 +166,7 @@ fn check_proxy(
     let proxy = database
         .pods()
         .flat_map(|pod| &pod.container_states)
-        .find(|one| PROXIES.contains(&one.name.as_str()))?;
+        .find(|one| is_mesh_proxy(one.name.as_str()))?;
     let exceptions = set
         .workload
         .template

@@ -65,7 +65,7 @@
   variant: binary-logs
   options:
     - &expand expand the volumes => RESIZE; they cannot shrink again
-    - if no backup or outside replica needs the binary logs of {only}, purge them; a server that hangs needs space first => CLIENT -e 'PURGE BINARY LOGS BEFORE NOW()'
+    - if no backup or outside replica needs the binary logs of {only}, purge them; a server that hangs needs space first => EXEC purge-binary-logs
     - set or lower `binlog_expire_logs_seconds` in the configuration, or the volume fills again; do not delete the files
 - codes: [volume-full]
   variant: relay-logs
@@ -76,13 +76,13 @@
   variant: wal
   options:
     - *expand
-    - look for a slot or a failing archive that retains WAL => CLIENT -d postgres -x -c 'TABLE pg_replication_slots' -c 'TABLE pg_stat_archiver'
+    - look for a slot or a failing archive that retains WAL => EXEC show-wal-retention
     - otherwise lower `max_wal_size` and `wal_keep_size`; never delete WAL files
 - codes: [volume-full]
   variant: append-only
   options:
     - *expand
-    - with space for a copy of the data, compact them => CLIENT --raw BGREWRITEAOF
+    - with space for a copy of the data, compact them => EXEC rewrite-aof
     - set `auto-aof-rewrite-percentage`, or the volume fills again
 - codes: [volume-full]
   options:
@@ -250,7 +250,7 @@
 - codes: [replay-paused]
   engines: [postgres, patroni, citus]
   options:
-    - unless this is intended, resume replay => CLIENT -d postgres -c 'SELECT pg_wal_replay_resume()'
+    - unless this is intended, resume replay => EXEC resume-replay
 - codes: [replay-paused, replay-delayed]
   options:
     - unless this is intended, resume replay or remove the delay
@@ -277,10 +277,10 @@
     - give each member its own `server_id`
 - codes: [slot-inactive]
   options:
-    - bring its replica or subscriber back; only if that was removed for good, run `SELECT pg_drop_replication_slot('NAME')`
+    - bring its replica or subscriber back; only if that was removed for good, run `SELECT pg_catalog.pg_drop_replication_slot('NAME')`
 - codes: [slot-missing]
   options:
-    - create the slot on the primary with `SELECT pg_create_physical_replication_slot('NAME')`
+    - create the slot on the primary with `SELECT pg_catalog.pg_create_physical_replication_slot('NAME')`
 - codes: [writes-to-replica, former-primary]
   options:
     - move the label or the selector to the primary
@@ -301,7 +301,7 @@
     - wait for it, or cancel it with `patronictl flush`
 - codes: [prepared-transactions]
   options:
-    - look them up => CLIENT -d postgres -c 'TABLE pg_prepared_xacts'
+    - look them up => EXEC show-prepared-transactions
     - ask their application whether to commit or roll back
 - codes: [sentinel-quorum]
   options:

@@ -14,7 +14,7 @@
 #   options   "ACTION", "ACTION => COMMAND" or "ACTION => COMMAND; REMARK". The remark is left out if `advise` withholds the command.
 #             A command that only reads is written out, without "kubectl". One that changes something has a name (`Named`), such as
 #             FAILOVER or DELETE_POD, and its condition in the action.
-#             Repairs in place (`Cure`) are written like "DEBUG postgres-lock", with a script of repairs.yaml.
+#             Repairs in place (`Cure`) are written like "DEBUG postgres-lock", with a script of repairs.yaml, or like "EXEC resume-replay", with a repair of the engine.
 #
 # A row does not match if none of its options applies.
 # {word} is replaced (`Surroundings::value`). An option with a word that has no value is omitted; a row with such a word in `why` does not match.
@@ -304,7 +304,7 @@
   why: Redis reads its password only when it starts
   unless: [only-logged]
   options:
-    - if you know the previous password of {rejecting}, type it to add that of the pod => CLIENT reset-password
+    - if you know the previous password of {rejecting}, type it to add that of the pod => EXEC reset-password
     - or restart {rejecting}, which loses the data that it does not save => RESTART; it first lists the risks, and their override
 - texts: &passwords
     - password authentication failed
@@ -511,7 +511,7 @@
   codes: [pod-not-ready, probe-failed]
   critical: true
   options:
-    - for now, end the idle sessions; their clients must reconnect => CLIENT end-idle-sessions
+    - for now, end the idle sessions; their clients must reconnect => EXEC end-idle-sessions
     - &more-connections if the clients need more, raise max_connections, which restarts {only} => MORE_CONNECTIONS; change the manifest, too
     - &find-clients find the clients that keep connections open; add a pooler, or raise the limit
 - texts: [too many clients, too many connections, max number of clients]

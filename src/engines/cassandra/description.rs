@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::engine::answer::{self, one_line};
+use crate::engine::answer::{self, identifier};
 use crate::model::Known;
 
 /// The cluster as one node reports it.
@@ -59,7 +59,7 @@ impl Description {
         let keyspaces =
             section(text, "Keyspaces:").map(|lines| lines.into_iter().map(keyspace).collect());
         Ok(Self {
-            name: one_line(name),
+            name: identifier(name),
             schemas: reachable,
             versions: versions
                 .iter()
@@ -114,7 +114,7 @@ fn keyspace(line: &str) -> Result<Keyspace, String> {
         {
             Replication::Datacenters(factors)
         }
-        _ => Replication::Other(one_line(class)),
+        _ => Replication::Other(identifier(class)),
     };
     Ok(Keyspace {
         name: name.to_owned(),

@@ -1,6 +1,6 @@
 //! Mode and streams of a node (`nodetool netstats`).
 
-use crate::engine::answer::one_line;
+use crate::engine::answer::identifier;
 use crate::model::Measure;
 
 /// Mode and streams of one node.
@@ -21,7 +21,7 @@ impl Netstats {
             .find_map(|line| line.strip_prefix("Mode: "))
             .ok_or("unexpected output: no mode")?;
         let mut netstats = Self {
-            mode: one_line(mode),
+            mode: identifier(mode),
             total: 0,
             streamed: 0,
         };

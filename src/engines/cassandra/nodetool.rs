@@ -1,8 +1,9 @@
 //! The nodetool probes and their output.
 
 use crate::engine::clients::Clients;
-use crate::engine::operation::Parameter::Word;
+use crate::engine::operation::Parameter::{Name, Word};
 use crate::engine::operation::operations;
+use crate::engine::repair::Repair;
 use crate::engine::script::{change_argv, probe_argv};
 use crate::engine::{ProbeAnswers, StopRequest, answer};
 use crate::model::{ContainerName, Pod, Probe, ProbeOutput};
@@ -39,16 +40,14 @@ const RELOAD_SEEDS: &str = include_str!("reload-seeds.sh");
 const REPAIR: &str = include_str!("repair.sh");
 
 /// The repair that removes the node with a host ID, and makes the ring look for its successor.
-pub(crate) const REMOVE_NODE: &str = "remove-node";
+pub(crate) const REMOVE_NODE: Repair =
+    Repair::new("remove-node", &[Name], &[NODETOOL, REMOVE, RELOAD_SEEDS]);
 
 /// The repair that gives a new node all its rows.
-pub(crate) const REPAIR_NODE: &str = "repair-node";
+pub(crate) const REPAIR_NODE: Repair = Repair::new("repair-node", &[], &[NODETOOL, REPAIR]);
 
 pub(super) const CLIENTS: Clients = Clients {
-    repairs: &[
-        (REMOVE_NODE, &[NODETOOL, REMOVE, RELOAD_SEEDS]),
-        (REPAIR_NODE, &[NODETOOL, REPAIR]),
-    ],
+    repairs: &[REMOVE_NODE, REPAIR_NODE],
     ..Clients::PORTS_ONLY
 };
 

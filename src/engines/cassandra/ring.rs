@@ -1,5 +1,5 @@
 //! The ring as one node sees it (`nodetool status`).
-use crate::engine::answer::{self, one_line};
+use crate::engine::answer::{self, identifier};
 
 /// The members of the ring, in nodetool's order.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -80,7 +80,7 @@ impl Ring {
         for line in text.lines() {
             let fields: Vec<&str> = line.split_whitespace().collect();
             if let Some(name) = line.strip_prefix("Datacenter: ") {
-                (datacenter, in_table) = (one_line(name), false);
+                (datacenter, in_table) = (identifier(name), false);
             } else if fields.first() == Some(&"--") {
                 in_table = true;
             } else if fields.is_empty() {
@@ -125,17 +125,21 @@ fn node(fields: &[&str], datacenter: &str) -> Option<RingNode> {
     let host_id = rest.iter().find(|field| is_host_id(field))?;
     let load = match rest {
         ["?", ..] => None,
-        [number, unit, ..] => Some(format!("{number} {unit}")),
+        [number, unit, ..] => number
+            .replace(',', ".")
+            .parse::<f64>()
+            .ok()
+            .map(|_| format!("{number} {}", identifier(unit))),
         _ => return None,
     };
     let owns = rest
         .iter()
         .find(|field| field.ends_with('%'))
-        .map(|field| (*field).to_owned());
+        .map(|field| identifier(field));
     letters.next().is_none().then(|| RingNode {
         liveness,
         phase,
-        address: (*address).to_owned(),
+        address: identifier(address),
         load,
         owns,
         host_id: (*host_id).to_owned(),

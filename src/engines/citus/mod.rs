@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 
 use crate::engine::addition::unlisted_member;
-use crate::engine::answer::{self, one_line, stdout_of};
+use crate::engine::answer::{self, identifier, stdout_of};
 use crate::engine::condition::judge;
 use crate::engine::fingerprint::{Fingerprint, Recognition};
 use crate::engine::probed::ProbedPod;
@@ -104,10 +104,8 @@ impl NodeList {
     /// Why the server may have shards that were not counted.
     fn other_databases(&self) -> Option<String> {
         (!self.databases.is_empty()).then(|| {
-            one_line(&format!(
-                "the shards in {} are unknown",
-                few(&self.databases)
-            ))
+            let names: Vec<String> = self.databases.iter().map(|name| identifier(name)).collect();
+            format!("the shards in {} are unknown", few(&names))
         })
     }
 
@@ -144,6 +142,15 @@ fn metadata<'s>(probed: &'s ProbedPod<'_, NodeList>) -> Result<&'s NodeList, Str
     }
 }
 
+/// The group of a pod, if Patroni has labelled it as a part of the same cluster as `member`.
+pub(crate) fn citus_group(pod: &Pod, member: &Pod) -> Option<u32> {
+    let labels = &pod.meta.labels;
+    if labels.get("cluster-name")? != member.meta.labels.get("cluster-name")? {
+        return None;
+    }
+    labels.get("citus-group")?.parse().ok()
+}
+
 /// The entry in `ENGINES`.
 pub(super) const ENGINE: Engine = Engine {
     name: ID,
@@ -163,7 +170,7 @@ pub(super) const ENGINE: Engine = Engine {
     ],
     leader_transfer: LeaderTransfer::Manual(
         "every worker accepts writes for its own shards: move one with `SELECT \
-         citus_move_shard_placement(...)`",
+         pg_catalog.citus_move_shard_placement(...)`",
     ),
     promoter: Some(Promoter {
         measure_data_loss: postgres::measure_data_loss,
@@ -226,7 +233,7 @@ fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topolog
         .flatten()
         .find_map(|metadata| metadata.version.as_deref());
     topology.cluster =
-        version.map(|version| format!("Citus {}: {}", one_line(version), parts.join(", ")));
+        version.map(|version| format!("Citus {}: {}", identifier(version), parts.join(", ")));
     topology
 }
 

@@ -68,7 +68,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     };
     if is_replica {
         let remove = crate::phrase::command(
-            "SELECT citus_remove_node('{}', {})",
+            "SELECT pg_catalog.citus_remove_node('{}', {})",
             &[&node.nodename, &node.nodeport],
         );
         let objection = Rule::StillMember
@@ -88,8 +88,8 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         .any(|one| one.shouldhaveshards && one.nodeid != node.nodeid && !is_removed(one));
     let objection = (!has_target).then(|| {
         let reason = format!("no other worker is allowed to have the shards of {name}");
-        let hint = "run `SELECT citus_set_node_property(HOST, PORT, 'shouldhaveshards', true)` on \
-                    the coordinator for another worker";
+        let hint = "run `SELECT pg_catalog.citus_set_node_property(HOST, PORT, 'shouldhaveshards', \
+                    true)` on the coordinator for another worker";
         Rule::CopyKept
             .permanent(reason)
             .requirement("the shards must move to another worker")

@@ -11,7 +11,7 @@ mod tests;
 use std::collections::BTreeMap;
 
 use crate::engine::addition::restarting_non_members;
-use crate::engine::answer::{self, one_line};
+use crate::engine::answer::{self, identifier};
 use crate::engine::condition::{WithId, judge};
 use crate::engine::fingerprint::Fingerprint;
 use crate::engine::peers::{self, Peer};
@@ -92,12 +92,10 @@ impl<'a> ListedNode<'a> {
     fn name(&self) -> String {
         let host = self
             .get("address")
-            .map(|_| format!(" ({})", self.host()))
+            .map(|_| format!(" ({})", identifier(self.host())))
             .unwrap_or_default();
-        one_line(&format!(
-            "node {}{host}",
-            self.get("id").unwrap_or_default()
-        ))
+        let id = identifier(self.get("id").unwrap_or_default());
+        format!("node {id}{host}")
     }
 
     /// Whether the node is live. The spelling depends on the version.
@@ -175,7 +173,7 @@ fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topolog
         Ok(Peer {
             serves: own.is_live() && membership != "decommissioned",
             shown_as: Some(if own.is_live() {
-                one_line(membership)
+                identifier(membership)
             } else {
                 "not live".to_owned()
             })
@@ -183,7 +181,7 @@ fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topolog
             share: ranges,
             version: Known::or_unknown(
                 own.get("build")
-                    .map(|build| one_line(build.trim_start_matches('v'))),
+                    .map(|build| identifier(build.trim_start_matches('v'))),
                 "not reported",
             ),
             parts: vec![voters(nodes, pods)],
@@ -219,7 +217,7 @@ fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topolog
         ));
         topology.members_without_pod = Known::Value(dead);
         topology.member_ids = members()
-            .filter_map(|node| Some((node.name(), one_line(node.get("id")?))))
+            .filter_map(|node| Some((node.name(), identifier(node.get("id")?))))
             .collect();
     }
     topology.cluster = listed.map(|nodes| {

@@ -7,7 +7,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{ListedNode, SCRIPT, node_of_pod, nodes};
-use crate::engine::answer::one_line;
+use crate::engine::answer::identifier;
 use crate::engine::condition::{Condition, WithId};
 use crate::engine::operation::Parameter::Number;
 use crate::engine::operation::operations;
@@ -226,7 +226,8 @@ impl Condition for WithId<NodeState> {
         let membership = node.and_then(ListedNode::membership);
         let verdict = |passes| {
             passes_if(passes, || {
-                format!("{pod} is {}", one_line(membership.unwrap_or("not listed")))
+                let state = membership.map_or_else(|| "not listed".to_owned(), identifier);
+                format!("{pod} is {state}")
             })
         };
         match self.condition {

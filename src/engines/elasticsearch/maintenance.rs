@@ -13,6 +13,7 @@ use super::node::Settings;
 use super::operations::SET_ALLOCATION;
 use super::removal::{DRAIN_TIMEOUT, ENABLE, check_allocation_enabled, judge_reported, unknown};
 use super::topology::{ClusterView, ProbedPods, read_pods};
+use crate::engine::answer::identifier;
 use crate::engine::condition::Condition;
 use crate::engine::removal::passes_if;
 use crate::engine::{Maintenance, ProbeAnswers, StopRequest};
@@ -153,7 +154,7 @@ impl Condition for MaintenanceCheck {
             }),
             Self::Green => judge_reported(&view.health, |health| {
                 passes_if(health.status == "green", || {
-                    format!("cluster health is {}", health.status)
+                    format!("cluster health is {}", identifier(&health.status))
                 })
             }),
             Self::Rejoined => has_rejoined(pod, &probed_pods, &view),

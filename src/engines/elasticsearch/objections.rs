@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::topology::{ClusterView, ProbedPod, ProbedPods};
+use crate::engine::answer::identifier;
 use crate::model::{Known, Objection, Part, PartCopy, Rule};
 use crate::phrase::count;
 
@@ -60,9 +61,10 @@ fn check_health(view: &ClusterView) -> Vec<Objection> {
             0 => String::new(),
             some => format!(": {} unassigned", count(some, "shard")),
         };
-        found.push(
-            Rule::Health.transient(format!("cluster health is {}{unassigned}", health.status)),
-        );
+        found.push(Rule::Health.transient(format!(
+            "cluster health is {}{unassigned}",
+            identifier(&health.status)
+        )));
     }
     let moving = [
         (health.relocating_shards, "relocating to other nodes"),

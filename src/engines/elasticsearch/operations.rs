@@ -6,6 +6,7 @@ use super::removal::{ENABLE, EXCLUDE};
 use crate::engine::clients::{Clients, Cure, Trouble};
 use crate::engine::operation::Parameter::{Optional, Text, Word};
 use crate::engine::operation::operations;
+use crate::engine::repair::Repair;
 use crate::engine::script::change_argv;
 
 /// Sends a request: method, path and body.
@@ -16,23 +17,25 @@ const SCRIPT: &str = concat!(
 );
 
 /// The repair that lets the number of replicas follow the number of nodes.
-const FIT_REPLICAS: &str = "fit-replicas";
+const FIT_REPLICAS: Repair = Repair::new(
+    "fit-replicas",
+    &[],
+    &[
+        include_str!("../env_or_file.sh"),
+        include_str!("client.sh"),
+        include_str!("fit-replicas.sh"),
+    ],
+);
 
 pub(super) const CLIENTS: Clients = Clients {
-    repairs: &[(
-        FIT_REPLICAS,
-        &[
-            include_str!("../env_or_file.sh"),
-            include_str!("client.sh"),
-            include_str!("fit-replicas.sh"),
-        ],
-    )],
+    repairs: &[FIT_REPLICAS],
     cure: |trouble| {
-        matches!(trouble, Trouble::NoPlaceForReplicas).then(|| Cure {
-            action: "give the indices a replica only while there is a second node \
-                     (auto_expand_replicas 0-1); set that in their templates, too",
-            program: FIT_REPLICAS.to_owned(),
-        })
+        if !matches!(trouble, Trouble::NoPlaceForReplicas) {
+            return None;
+        }
+        let action = "give the indices a replica only while there is a second node \
+                      (auto_expand_replicas 0-1); set that in their templates, too";
+        Cure::new(action, FIT_REPLICAS, &[])
     },
     ..Clients::PORTS_ONLY
 };

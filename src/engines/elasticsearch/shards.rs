@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Deserialize;
 
 use super::node;
+use crate::engine::answer::identifier;
 use crate::model::{Needs, Part, PartCopy, PodName};
 use crate::phrase::{count, few};
 
@@ -89,7 +90,7 @@ impl Shards {
             );
         }
         let part = |((index, shard), copies)| {
-            Part::data("shard", format!("{index}[{shard}]"), Needs::Copy, copies)
+            Part::data("shard", shard_name(index, shard), Needs::Copy, copies)
         };
         shards.into_iter().map(part).collect()
     }
@@ -120,7 +121,7 @@ impl Shards {
         is_active
             .iter()
             .filter(|(_, is_active)| !**is_active)
-            .map(|((index, shard), _)| format!("{index}[{shard}]"))
+            .map(|((index, shard), _)| shard_name(index, shard))
             .collect()
     }
 
@@ -133,4 +134,8 @@ impl Shards {
             format!("; no active copy of {}", few(&lost))
         }
     }
+}
+
+fn shard_name(index: &str, shard: &str) -> String {
+    format!("{}[{}]", identifier(index), identifier(shard))
 }

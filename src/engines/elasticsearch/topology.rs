@@ -8,6 +8,7 @@ use super::node::{
 use super::removal::stores_data;
 use super::shards::Shards;
 use super::{findings, objections};
+use crate::engine::answer::identifier;
 use crate::engine::peers::unresponsive_peers;
 use crate::engine::probed;
 use crate::model::{
@@ -171,7 +172,7 @@ fn member(probed: &ProbedPod<'_>, view: &ClusterView) -> Member {
     let letters = |row: &ListedNode| {
         format!(
             "{}{}",
-            row.roles,
+            identifier(&row.roles),
             if view.is_master(row) { "*" } else { "" }
         )
     };
@@ -270,14 +271,20 @@ fn summary(
     product: Product,
 ) -> String {
     let mut parts = vec![match view.health.value() {
-        Some(health) => format!("cluster {} {}", node.root.cluster_name, health.status),
-        None => format!("cluster {}", node.root.cluster_name),
+        Some(health) => format!(
+            "cluster {} {}",
+            identifier(&node.root.cluster_name),
+            identifier(&health.status)
+        ),
+        None => format!("cluster {}", identifier(&node.root.cluster_name)),
     }];
     let leader = view
         .nodes
         .value()
         .and_then(|rows| rows.iter().find(|row| view.is_master(row)));
-    parts.extend(leader.map(|row| format!("elected {} {}", product.master(), row.name)));
+    parts.extend(
+        leader.map(|row| format!("elected {} {}", product.master(), identifier(&row.name))),
+    );
     if let Some(rows) = view.nodes.value() {
         let elsewhere = rows
             .iter()

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::removal::rejoin_hint;
 use super::topology::ProbedPods;
 use crate::engine::addition::scale_back_command;
-use crate::engine::answer::one_line;
+use crate::engine::answer::identifier;
 use crate::engine::voting_group::{Membership, RaftRole, VotingGroup, is_majority};
 use crate::model::{Code, Finding, Known, Pod, Severity, Workload};
 use crate::phrase::text;
@@ -82,7 +82,7 @@ fn alarms(workload: &Workload, probed_pods: &ProbedPods<'_>) -> Vec<Finding> {
             workload.database_subject(),
             "has an active alarm",
         )
-        .evidence(one_line(alarm))
+        .evidence(identifier(alarm))
         .why(match alarm {
             "NOSPACE" => {
                 "a member's database has reached its space quota: writes are refused until it is \

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::engine::answer::{self, identifier, one_line};
+use crate::engine::answer::{self, identifier};
 use crate::engine::script::probe_argv;
 use crate::engine::sections::Sections;
 use crate::engine::{ClusterProbe, probed};
@@ -151,7 +151,7 @@ impl Server<'_> {
             .iter()
             .copied()
             .filter(is_hidden)
-            .map(one_line)
+            .map(identifier)
             .collect();
         (!hidden.is_empty()).then(|| {
             format!(

@@ -287,7 +287,7 @@ fn throttled_topics(partitions: &[Partition<'_>]) -> Vec<String> {
         .collect();
     topics
         .into_iter()
-        .map(crate::engine::answer::one_line)
+        .map(crate::engine::answer::identifier)
         .collect()
 }
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, HashSet};
 
 use super::answers::{Partition, ProbedPod, ProbedPods, Server, Voter, read_pods, running_brokers};
-use crate::engine::answer::{identifier, one_line};
+use crate::engine::answer::identifier;
 use crate::engine::peers::{self, Peer};
 use crate::engine::unserved::data_without_writes;
 use crate::model::{
@@ -62,7 +62,7 @@ pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutp
         member.system_id = probed
             .server()
             .and_then(|server| server.cluster)
-            .map(one_line);
+            .map(identifier);
     }
     let reported = probed_pods.iter().find_map(ProbedPod::partitions);
     topology.cluster = reported.map(|partitions| {

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use crate::engine::addition::{separate_cluster, unlisted_member};
-use crate::engine::answer::{self, identifier, one_line};
+use crate::engine::answer::{self, identifier};
 use crate::engine::condition::{WithId, judge};
 use crate::engine::data_directory::DataFormat;
 use crate::engine::fingerprint::Fingerprint;
@@ -250,7 +250,7 @@ impl Answer {
                 .map_or_else(Known::Unknown, Known::Value),
             version: sections
                 .json::<String>("version")
-                .map_or_else(Known::Unknown, |text| Known::Value(one_line(&text))),
+                .map_or_else(Known::Unknown, |text| Known::Value(identifier(&text))),
         })
     }
 
@@ -446,7 +446,7 @@ fn member(pod: &Pod, answer: &Result<Answer, String>, newest: Option<OplogPositi
         .ok()
         .copied()
         .flatten()
-        .map(|own| one_line(&own.state_str));
+        .map(|own| identifier(&own.state_str));
     let role = match (is_writable_primary, secondary) {
         (true, _) => Role::Primary,
         (_, true) => Role::Replica,

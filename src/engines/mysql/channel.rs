@@ -1,7 +1,7 @@
 //! A replication channel, as `SHOW REPLICA STATUS` (`SHOW SLAVE STATUS`) reports it.
 
 use super::result_tables::{Row, cell, filters};
-use crate::engine::answer::{self, one_line};
+use crate::engine::answer::{self, identifier};
 
 /// Prefix of the channels that Group Replication uses internally.
 const GROUP_CHANNEL_PREFIX: &str = "group_replication_";
@@ -163,7 +163,7 @@ impl Channel {
             ("Yes", true) => return "receiving".to_owned(),
             ("Yes", false) => "receiving, applier stopped".to_owned(),
             ("No", _) => "receiver stopped".to_owned(),
-            (other, _) => one_line(other).to_lowercase(),
+            (other, _) => identifier(other).to_lowercase(),
         };
         match self.error() {
             Some(error) => format!("{state}: {error}"),

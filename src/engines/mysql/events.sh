@@ -1,6 +1,8 @@
 # Changes the status of scheduled events on one server, without the binary log.
 # https://dev.mysql.com/doc/refman/8.4/en/replication-features-invoked.html
 case $version in *MariaDB* | 5.* | 8.[01].*) as_on_replica='DISABLE ON SLAVE' ;; *) as_on_replica='DISABLE ON REPLICA' ;; esac
+# The ID that `probe.sh` prints for an event.
+event_id="LEFT(SHA2(CONCAT(HEX(EVENT_SCHEMA), '.', HEX(EVENT_NAME)), 256), 12)"
 
 # Prints an expression that quotes the value of the expression $1 as an identifier.
 as_identifier() { printf %s "CONCAT('\`', REPLACE(CONVERT($1 USING utf8mb4), '\`', '\`\`'), '\`')"; }

@@ -1,14 +1,15 @@
 //! Findings specific to MySQL and MariaDB.
 
 use super::channel::Channel;
+use super::clients::RECORD_EMPTY_TRANSACTIONS;
 use super::completeness::{missing_history, skipped};
 use super::history::Gtids;
 use super::probed_pod::{ProbedPod, ProbedPods, source};
 use super::semi_sync;
 use super::server::Server;
 use super::topology::{main_channel, role};
+use crate::engine::RepairCall;
 use crate::model::{Call, Code, Command, Finding, Pod, PodName, Request, Role, Severity};
-use crate::phrase::stateful_exec;
 
 /// More errant transactions than this were not made by a start script.
 const MAX_EMPTY_TRANSACTIONS: u64 = 100;
@@ -177,10 +178,10 @@ fn errant_replica(
     .why("promoting this replica would replicate them to all others");
 
     let meta = &pod_of(probed_pods, primary)?.meta;
-    let Some(program) = empty_transactions(&gtids) else {
+    let Some(repair) = empty_transactions(&gtids) else {
         return Some(finding);
     };
-    let record = Call::Line(stateful_exec(&meta.name, &meta.namespace, &program));
+    let record = Call::Line(repair.line(&meta.name, &meta.namespace));
     let rebuild = Command::plugin(&meta.namespace, Request::Rebuild(pod.clone()));
     Some(
         finding
@@ -196,17 +197,15 @@ fn errant_replica(
     )
 }
 
-/// The command that commits an empty transaction for each GTID. A re-clone is no cure if the start
+/// The repair that commits an empty transaction for each GTID. A re-clone is no cure if the start
 /// script of each new replica makes such transactions.
-/// <https://dev.mysql.com/doc/refman/8.4/en/replication-gtids-failover.html>
-fn empty_transactions(gtids: &Gtids) -> Option<String> {
+fn empty_transactions(gtids: &Gtids) -> Option<RepairCall> {
     let (source, first, last) = gtids.as_one_range()?;
-    (last - first < MAX_EMPTY_TRANSACTIONS).then(|| {
-        format!(
-            "mysql -e \"$(printf \"SET gtid_next='{source}:%s';BEGIN;COMMIT;\" $(seq {first} \
-             {last}))\""
-        )
-    })
+    if last - first >= MAX_EMPTY_TRANSACTIONS {
+        return None;
+    }
+    let arguments = [source, &first.to_string(), &last.to_string()];
+    RECORD_EMPTY_TRANSACTIONS.call(&arguments).ok()
 }
 
 /// A detached server, such as a failed primary after a failover, cannot replicate if it has errant

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use super::findings;
 use super::probed_pod::{ProbedPod, ProbedPods, version};
 use super::server::Server;
-use crate::engine::answer::one_line;
+use crate::engine::answer::identifier;
 use crate::model::{
     Authority, Code, Finding, Known, Member, Objection, Role, Rule, Severity, Topology, Variant,
     Workload,
@@ -95,18 +95,18 @@ fn member(probed: &ProbedPod<'_>, server: &Server) -> Member {
         name: server
             .variable("wsrep_node_name")
             .filter(|name| *name != probed.name())
-            .map(one_line),
+            .map(identifier),
         role: Known::Value(if is_member {
             Role::Peer
         } else {
             Role::Detached
         }),
-        shown_as: state(server).map(one_line),
-        position: server.status("wsrep_last_committed").map(one_line),
+        shown_as: state(server).map(identifier),
+        position: server.status("wsrep_last_committed").map(identifier),
         sessions: server.count_sessions(),
         data_directory: server.variable("datadir").map(str::to_owned),
-        system_id: server.status("wsrep_cluster_state_uuid").map(one_line),
-        replication: server.status("wsrep_cluster_status").map(one_line),
+        system_id: server.status("wsrep_cluster_state_uuid").map(identifier),
+        replication: server.status("wsrep_cluster_status").map(identifier),
         ..Member::unknown(probed.pod.name(), "")
     }
 }
@@ -128,7 +128,7 @@ pub(super) fn objections(probed_pods: &ProbedPods<'_>, target: &ProbedPod<'_>) -
             }
             Ok(server) if state(server) != Some(SYNCED) => {
                 let state =
-                    state(server).map_or_else(|| "in an unknown state".to_owned(), one_line);
+                    state(server).map_or_else(|| "in an unknown state".to_owned(), identifier);
                 found.push(Rule::Quorum.transient(format!("{} is {state}", one.name())));
             }
             Ok(_) => {}
@@ -233,7 +233,7 @@ fn cluster_findings(workload: &Workload, probed_pods: &ProbedPods<'_>) -> Vec<Fi
         );
     }
     for (probed, server) in probed_pods.responding() {
-        let state = state(server).map_or_else(|| "in an unknown state".to_owned(), one_line);
+        let state = state(server).map_or_else(|| "in an unknown state".to_owned(), identifier);
         if !is_serving(server) && !serving.is_empty() {
             let predicate = "does not accept queries";
             let evidence = format!("it is {state}, outside the Primary Component");

@@ -11,7 +11,6 @@ mod clients;
 mod completeness;
 mod configuration;
 mod consumers;
-mod enabling;
 mod findings;
 mod galera;
 mod group;

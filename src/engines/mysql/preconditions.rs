@@ -1,6 +1,7 @@
 //! The checks and preparations before a primary stops accepting writes. They are the same for a
 //! switchover, an exchange, a restart and a migration. None of them refuses a failover.
 
+use super::clients::END_SESSION;
 use super::operations;
 use super::probed_pod::{ProbedPod, ProbedPods, source};
 use super::result_tables::{Row, cell};
@@ -9,9 +10,8 @@ use crate::engine::answer::{identifier, quoted, stdout_of};
 use crate::engine::replication::describe_untested_logins;
 use crate::engine::script::probe_argv;
 use crate::engine::{MemberServer, ProbeAnswers};
-use crate::model::{ContainerName, Objection, Probe, Rule};
-use crate::phrase::Text;
-use crate::phrase::command;
+use crate::model::{ContainerName, Namespace, Objection, Probe, Rule};
+use crate::phrase::{Text, text};
 use crate::plan::{Step, Timeout, Undo};
 
 const LOGIN_PROBE: &str = "mysql-login";
@@ -107,18 +107,18 @@ pub(super) fn objections(
                 )),
         );
     }
-    if let Ok(server) = probed_pods.answer_of(primary) {
-        found.extend(
-            server
-                .slow_sessions
-                .iter()
-                .filter_map(|session| check_write(primary, session)),
-        );
+    if let Ok(server) = probed_pods.answer_of(primary)
+        && let Some(probed) = probed_pods.named(primary)
+    {
+        let namespace = &probed.pod.meta.namespace;
+        for session in &server.slow_sessions {
+            found.extend(check_write(primary, namespace, session));
+        }
     }
     found
 }
 
-fn check_write(primary: &str, session: &SlowSession) -> Option<Objection> {
+fn check_write(primary: &str, namespace: &Namespace, session: &SlowSession) -> Option<Objection> {
     let SlowSession {
         id,
         user,
@@ -130,14 +130,15 @@ fn check_write(primary: &str, session: &SlowSession) -> Option<Objection> {
         Activity::LargeTransaction => "has a million uncommitted rows or more".to_owned(),
         Activity::BlockedApplier => return None,
     };
-    Some(
-        Rule::LongStatement
-            .transient(format!("session {id} of {user} on {primary} {predicate}"))
-            .fix(format!(
-                "wait for it, or run `{}` on {primary}",
-                command("KILL {}", &[&id])
-            )),
-    )
+    let objection =
+        Rule::LongStatement.transient(format!("session {id} of {user} on {primary} {predicate}"));
+    Some(match END_SESSION.call(&[&id.to_string()]) {
+        Ok(end) => objection.fix(text!(
+            "wait for it, or run {}",
+            end.line(&primary, namespace)
+        )),
+        Err(_) => objection,
+    })
 }
 
 /// A replica with little lag may still be unable to catch up during the pause.

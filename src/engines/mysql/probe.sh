@@ -119,8 +119,7 @@ SELECT 'options' AS kubectl_stateful;
 $options
 SELECT 'events' AS kubectl_stateful;
 SELECT LEFT(SHA2(CONCAT(HEX(EVENT_SCHEMA), '.', HEX(EVENT_NAME)), 256), 12) AS id, CONCAT(EVENT_SCHEMA, '.', EVENT_NAME) AS name,
-  STATUS = 'ENABLED' AS is_enabled, DEFINER AS definer, CHARACTER_SET_CLIENT AS character_set, COLLATION_CONNECTION AS collation_name
-  FROM information_schema.events WHERE STATUS <> 'DISABLED' ORDER BY 2, 1;
+  STATUS = 'ENABLED' AS is_enabled FROM information_schema.events WHERE STATUS <> 'DISABLED' ORDER BY 2, 1;
 SELECT 'directory' AS kubectl_stateful;
 SELECT 'older' AS Variable_name, '$older_directory' AS Value UNION ALL SELECT 'markers', '$markers';
 SELECT 'copy' AS kubectl_stateful;

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use super::channel::Channel;
 use super::consumers::DumpThread;
-use super::enabling::Enabling;
 use super::history::Gtids;
 use super::preconditions::SlowSession;
 use super::result_tables::{ResultTables, Row, cell, filters};
@@ -104,8 +103,6 @@ pub(super) struct Event {
     pub(super) name: String,
     /// If not, it is disabled as on a replica.
     pub(super) is_enabled: bool,
-    /// `None` if a name is not safe in a command line.
-    pub(super) enabling: Option<Enabling>,
 }
 
 /// A row of `replication_group_members`.
@@ -216,7 +213,7 @@ impl Server {
                 .collect(),
             privileged_users: option("privileged_users").map(|users| identifiers(&users)),
             has_only_privileged_writers: cell(&options, &["ordinary_writers"]) == Some("0"),
-            not_cloned: cell(&copy, &["not_cloned"]).map(answer::one_line),
+            not_cloned: cell(&copy, &["not_cloned"]).map(identifiers),
             lacks_backup: copy.contains_key("lacks_backup"),
             older_directory: cell(&directory, &["older"]).and_then(OlderDirectory::parse),
             markers: cell(&directory, &["markers"])
@@ -470,7 +467,6 @@ fn event(row: &Row) -> Option<Event> {
         id: cell(row, &["id"])?.to_owned(),
         name: answer::identifier(cell(row, &["name"])?),
         is_enabled: cell(row, &["is_enabled"])? == "1",
-        enabling: Enabling::read(row),
     })
 }
 

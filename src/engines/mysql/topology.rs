@@ -42,7 +42,7 @@ pub(super) fn topology(probed_pods: &ProbedPods<'_>) -> Topology {
         listed_hosts: Vec::new(),
         cluster: upstream
             .as_ref()
-            .map(|host| format!("all replicate from {host}")),
+            .map(|host| format!("all replicate from {}", identifier(host))),
         upstream,
         title: None,
         parts: Vec::new(),
@@ -245,7 +245,7 @@ fn lag(
         Some(source) => Known::unknown(format!("replicates through {}", source.name())),
         None => Known::unknown(format!(
             "replicates from {}, which is not a member",
-            channel.host
+            identifier(&channel.host)
         )),
     };
     // After a promotion, the applied position may be one in the binary log of the former source.

@@ -18,7 +18,7 @@ mod tests;
 use std::collections::BTreeSet;
 
 use super::postgres::ProbedPods;
-use crate::engine::answer::{identifier, one_line};
+use crate::engine::answer::identifier;
 use crate::engine::condition::judge;
 use crate::engine::fingerprint::Recognition;
 use crate::engine::{
@@ -174,10 +174,10 @@ fn merge_api_state(member: &mut Member, probed: &ProbedPod<'_>, api_state: Optio
         member.replication = member
             .replication
             .take()
-            .or_else(|| status.replication_state.as_deref().map(one_line));
+            .or_else(|| status.replication_state.as_deref().map(identifier));
     }
     if let (Err(why), Some(state)) = (&probed.server, &status.state) {
-        let why = format!("{why}; Patroni reports state {}", one_line(state));
+        let why = format!("{why}; Patroni reports state {}", identifier(state));
         *member = Member {
             role: Known::unknown(why.clone()),
             sessions: Known::Unknown(why),
@@ -321,7 +321,8 @@ fn no_leader(
 fn scheduled_switchover(workload: &Workload, cluster: Option<&ClusterView>) -> Option<Finding> {
     let plan = cluster?.scheduled_switchover.as_ref()?;
     let text_or = |text: &Option<String>, missing: &str| {
-        text.as_deref().map_or_else(|| missing.to_owned(), one_line)
+        text.as_deref()
+            .map_or_else(|| missing.to_owned(), identifier)
     };
     let (from, to) = (
         text_or(&plan.from, "the leader"),

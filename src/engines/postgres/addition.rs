@@ -3,6 +3,7 @@
 
 use std::path::Path;
 
+use super::clients::ADMIT_STANDBYS;
 use super::operations::{CLONE, CONNINFO, INSPECT_OLD_DATA, OLDEST_WAL};
 use super::promotion::{Address, create_slots, drop_unused_slots, replicate_from, streams_from};
 use super::server::Server;
@@ -13,7 +14,7 @@ use crate::engine::{
     RebuildRequest,
 };
 use crate::model::{Known, Objection, PodName, Role, Rule, Topology, Workload};
-use crate::phrase::{Quote, command, stateful_exec, text};
+use crate::phrase::{Quote, text};
 use crate::plan::{AppliedWhen, Step, When};
 
 /// Plans the addition of a standby.
@@ -118,12 +119,9 @@ fn check_admits(
     server: &Server,
 ) -> Option<Objection> {
     let name = &primary.pod.name;
-    let program = command(
-        "sh -c 'echo host replication all all {} >>\"$(psql -d postgres -XAtc \"SHOW \
-         hba_file\")\" && psql -d postgres -c \"SELECT pg_reload_conf()\"'",
-        &[server.missing_standby_method.as_ref()?],
-    );
-    let add = stateful_exec(name, &request.workload.meta.namespace, &program);
+    let method = server.missing_standby_method.as_deref()?;
+    let admit = ADMIT_STANDBYS.call(&[method]).ok()?;
+    let add = admit.line(name, &request.workload.meta.namespace);
     Some(
         Rule::Settings
             .permanent(format!("pg_hba.conf of {name} admits no standby"))

@@ -6,7 +6,7 @@
 
 mod addition;
 mod archive;
-mod clients;
+pub(super) mod clients;
 mod configuration;
 mod findings;
 mod operations;

@@ -2,7 +2,7 @@
 
 use super::server::{Server, SlotRow};
 use super::topology::{ProbedPod, ProbedPods, slot_consumer};
-use crate::engine::answer::one_line;
+use crate::engine::answer::identifier;
 use crate::model::in_same_statefulset;
 use crate::phrase::list;
 
@@ -126,7 +126,10 @@ pub(super) fn lost_with_volume_note(member: &str, probed_pods: &ProbedPods<'_>) 
 }
 
 pub(super) fn list_names(slots: &[&SlotRow]) -> String {
-    let names: Vec<String> = slots.iter().map(|slot| one_line(&slot.slot_name)).collect();
+    let names: Vec<String> = slots
+        .iter()
+        .map(|slot| identifier(&slot.slot_name))
+        .collect();
     list(&names)
 }
 

@@ -1,6 +1,8 @@
 //! `synchronous_standby_names`: the standbys that commits wait for.
 
 use super::server::{Server, Standby};
+use crate::engine::answer::quoted;
+use crate::engine::operation::Parameter;
 use crate::model::{CopyState, Known, Needs, Part, PartCopy, PodName, SyncRule};
 
 /// Reads the primary's setting; `None` if commits wait for no standby.
@@ -12,7 +14,7 @@ pub(super) fn rule(primary: &Server) -> Option<SyncRule> {
         Some("local" | "off")
     );
     (waits && !setting.is_empty()).then(|| SyncRule {
-        setting: setting.to_owned(),
+        setting: shown(setting),
         wanted: required_standbys(setting),
         confirming: count_sync_standbys(primary),
     })
@@ -73,6 +75,23 @@ pub(super) fn required_standbys(setting: &str) -> u32 {
         head.split_whitespace().find_map(number).unwrap_or(1)
     } else {
         1
+    }
+}
+
+/// The setting for a message. It is quoted unless it lists only plain names.
+fn shown(setting: &str) -> String {
+    let (method, list) = setting.split_once('(').unwrap_or(("", setting));
+    let is_method = method.split_whitespace().all(|word| {
+        ["ANY", "FIRST"].contains(&word.to_uppercase().as_str()) || Parameter::Number.accepts(word)
+    });
+    let is_name = |name: &str| {
+        let name = name.trim().trim_matches('"');
+        name == "*" || Parameter::Name.accepts(name)
+    };
+    if is_method && list.trim_end_matches(')').split(',').all(is_name) {
+        setting.to_owned()
+    } else {
+        quoted(setting)
     }
 }
 

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use super::server::{Server, SlotRow, Standby};
 use super::{findings, sync};
-use crate::engine::answer::{identifier, one_line};
+use crate::engine::answer::identifier;
 use crate::engine::probed;
 use crate::model::{
     Authority, Known, Lag, Member, Objection, OlderDirectory, Pod, PodName, ProbeOutput, Role,
@@ -104,7 +104,9 @@ pub(in crate::engines) fn topology(probed_pods: &ProbedPods<'_>) -> Topology {
         members_without_pod: standbys_without_pod(probed_pods, &primary),
         member_ids: BTreeMap::new(),
         listed_hosts: Vec::new(),
-        cluster: upstream.as_ref().map(|host| format!("standby of {host}")),
+        cluster: upstream
+            .as_ref()
+            .map(|host| format!("standby of {}", identifier(host))),
         upstream,
         title: None,
         parts: Vec::from_iter(optional_sync),
@@ -524,9 +526,10 @@ fn standbys_without_pod(probed_pods: &ProbedPods<'_>, primary: &Primary<'_>) -> 
 /// shown by its address.
 pub(super) fn display_name(row: &Standby) -> String {
     let name = row.application_name.as_deref().unwrap_or_default();
-    let address = row.client_addr.as_deref().unwrap_or("local socket");
+    let address = row.client_addr.as_deref();
+    let address = address.map_or_else(|| "local socket".to_owned(), identifier);
     if name.is_empty() || name == DEFAULT_APPLICATION_NAME {
-        one_line(&format!("{DEFAULT_APPLICATION_NAME} at {address}"))
+        format!("{DEFAULT_APPLICATION_NAME} at {address}")
     } else {
         identifier(name)
     }

@@ -12,6 +12,7 @@
 mod addition;
 mod answers;
 mod removal;
+mod repairs;
 #[cfg(test)]
 mod tests;
 mod topology;
@@ -71,6 +72,7 @@ pub(super) const ENGINE: Engine = Engine {
     },
     is_verified: true,
     role_probes: &[answers::STATUS],
+    clients: repairs::CLIENTS,
     operations: removal::OPERATIONS,
     fixed_settings: FixedSettings {
         memory: "vm_memory_high_watermark",

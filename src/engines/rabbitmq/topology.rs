@@ -1,15 +1,16 @@
 //! Members, objections and findings from the output of all nodes.
 
 use super::answers::{ClusterView, NodeReport, ProbedPod, ProbedPods, Queue, read_pods};
+use super::repairs::{GROW_QUEUES, GROW_STREAM};
 use crate::engine::addition::separate_cluster;
-use crate::engine::answer::{identifier, one_line};
+use crate::engine::answer::identifier;
 use crate::engine::peers::{self, Peer};
 use crate::engine::unserved::data_without_writes;
 use crate::model::{
     Call, Change, Code, Command, Finding, Known, Objection, Part, PartCopy, Pod, PodName,
     ProbeOutput, Remedy, Rule, Severity, Topology, Workload,
 };
-use crate::phrase::{command, count, few};
+use crate::phrase::{count, few};
 
 pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
     let probed_pods = read_pods(pods, outputs);
@@ -83,7 +84,7 @@ pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutp
 
 fn alarm(workload: &Workload, cluster: &ClusterView) -> Option<Finding> {
     let alarm = cluster.alarms.first()?;
-    let field = |name: &str| alarm[name].as_str().map(one_line);
+    let field = |name: &str| alarm[name].as_str().map(identifier);
     let (resource, node) = (field("resource").or_else(|| field("type")), field("node"));
     let evidence = resource
         .zip(node)
@@ -116,30 +117,29 @@ fn fragile_queues(workload: &Workload, probed_pods: &ProbedPods<'_>) -> Option<F
         .filter(is_usable)
         .find(|node| !first.nodes().contains(node))?;
 
-    let (user, host) = third.split_once('@')?;
-    let node = command("{}@{}", &[&user, &host]);
-    let program = match first.vhost_and_name() {
-        _ if !first.is_stream() => format!("rabbitmq-queues grow {node} even"),
-        ("/", name) => command("rabbitmq-streams add_replica {} ", &[&name]) + &node,
-        (vhost, name) => {
-            command("rabbitmq-streams add_replica -p {} {} ", &[&vhost, &name]) + &node
-        }
+    let repair = match first.vhost_and_name() {
+        _ if !first.is_stream() => GROW_QUEUES.call(&[third]),
+        ("/", name) => GROW_STREAM.call(&[third, name]),
+        (vhost, name) => GROW_STREAM.call(&[third, name, vhost]),
     };
-    let target = command("{} -n {}", &[&pod.meta.name, &pod.meta.namespace]);
     let names: Vec<String> = fragile.iter().map(|queue| queue.display_name()).collect();
     let predicate = format!("has {} with only two replicas", count(names.len(), "queue"));
     let subject = workload.database_subject();
-    Some(
-        Finding::new(
-            Severity::Warning,
-            Code::UnderReplicated,
-            &subject,
-            predicate,
-        )
-        .evidence(few(&names))
-        .why("it accepts no writes while either of them is down")
-        .next(Command::from(Call::Exec { target, program })),
+    let finding = Finding::new(
+        Severity::Warning,
+        Code::UnderReplicated,
+        &subject,
+        predicate,
     )
+    .evidence(few(&names))
+    .why("it accepts no writes while either of them is down");
+    Some(match repair {
+        Ok(repair) => {
+            let line = repair.line(&pod.meta.name, &pod.meta.namespace);
+            finding.next(Command::from(Call::Line(line)))
+        }
+        Err(_) => finding.option("add a replica on a third node", None),
+    })
 }
 
 /// Reports a network partition with the nodes on its smallest side.
@@ -287,18 +287,17 @@ fn removed_peer(pod: &Pod) -> Peer {
 fn objections(own: &str, cluster: &ClusterView, queues_error: Option<&String>) -> Vec<Objection> {
     let mut found = Vec::new();
     let others = || cluster.nodes().filter(|node| *node != own);
-    let down: Vec<&String> = others().filter(|node| !cluster.is_running(node)).collect();
+    let down = others().filter(|node| !cluster.is_running(node));
+    let down: Vec<String> = down.map(|node| identifier(node)).collect();
     if !down.is_empty() {
-        found.push(Rule::MemberDown.transient(format!("{} not running", one_line(&few(&down)))));
+        found.push(Rule::MemberDown.transient(format!("{} not running", few(&down))));
     }
-    let in_maintenance: Vec<&String> = others()
+    let in_maintenance: Vec<String> = others()
         .filter(|node| cluster.in_maintenance(node))
+        .map(|node| identifier(node))
         .collect();
     if !in_maintenance.is_empty() {
-        found.push(Rule::Health.transient(format!(
-            "{} in maintenance mode",
-            one_line(&few(&in_maintenance))
-        )));
+        found.push(Rule::Health.transient(format!("{} in maintenance mode", few(&in_maintenance))));
     }
     if !cluster.partitions.is_empty() {
         found.push(Rule::Health.transient("the cluster has a network partition"));

@@ -1,5 +1,6 @@
 //! Findings specific to Redis and Valkey.
 
+use super::clients::MEET_NODES;
 use super::cluster::{ClusterNode, ClusterView, short_id};
 use super::nodes::{Nodes, SLOTS};
 use super::sentinel::Address;
@@ -9,7 +10,7 @@ use crate::engine::answer::identifier;
 use crate::engine::voting_group::is_majority;
 use crate::model::Request;
 use crate::model::{Call, Code, Command, Finding, Known, Pod, Severity, Variant, Workload};
-use crate::phrase::{command, count, few};
+use crate::phrase::{count, few};
 
 fn pod_finding(
     severity: Severity,
@@ -217,7 +218,7 @@ fn sentinel_findings(workload: &Workload, probed_pods: &ProbedPods<'_>) -> Vec<F
         {
             let why =
                 "a proxy in the pod hides their addresses, so the sentinels cannot promote them";
-            let predicate = format!("has sentinels that list replicas at {host}");
+            let predicate = format!("has sentinels that list replicas at {}", identifier(host));
             let finding = workload_finding(
                 Severity::Warning,
                 Code::AddressesChanged,
@@ -496,30 +497,14 @@ fn changed_addresses(
         one.node().is_some() && moved.iter().all(|(other, ..)| other.name() != one.name())
     });
     let from = unmoved.unwrap_or(first).pod;
-    let (container, cli) = (
-        super::ENGINE.container(from)?,
-        if first.server()?.version.title == "Valkey" {
-            "valkey-cli"
-        } else {
-            "redis-cli"
-        },
-    );
-    let others: Vec<String> = moved
-        .iter()
-        .filter(|(probed, ..)| probed.name() != from.meta.name)
-        .map(|(_, ip, _)| command("{}", &[ip]))
-        .collect();
-    let meet = Command::from(Call::Exec {
-        target: command(
-            "{} -c {} -n {}",
-            &[&from.meta.name, &container, &from.meta.namespace],
-        ),
-        program: format!(
-            "sh -c 'for ip in {}; do {cli} CLUSTER MEET $ip {}; done'",
-            others.join(" "),
-            command("{}", &[&old.port])
-        ),
-    });
+    let mut arguments = vec![old.port.as_str()];
+    for (probed, ..) in &moved {
+        if probed.name() != from.meta.name {
+            arguments.push(probed.name());
+        }
+    }
+    let meet = MEET_NODES.call(&arguments).ok();
+    let meet = meet.map(|repair| Call::Line(repair.line(&from.meta.name, &from.meta.namespace)));
     let predicate = format!("lists {} at an old address", count(moved.len(), "node"));
     let evidence = format!("{} at {}, not {ip}", first.name(), identifier(&old.host));
     let why = "the nodes cannot find each other, because their pods got new IP addresses";
@@ -534,8 +519,8 @@ fn changed_addresses(
     Some(
         finding
             .option(
-                "introduce the nodes at their new addresses; add the login if there is one",
-                meet,
+                "introduce the nodes at their new addresses",
+                meet.map(Command::from),
             )
             .option(
                 "afterwards, run `CLUSTER REPLICATE` with the ID of its master on each replica \

@@ -1,5 +1,5 @@
-# Adds the node at $node_host to the cluster of this container's node. With the $role `replica`, it follows the master that has the
-# fewest replicas. Safe to repeat.
+# Adds the node at $node_host to the cluster of this container's node. With the $role `replica`, it follows the master of the database that
+# has the fewest replicas. Safe to repeat.
 node_host=$1 role=$2
 
 node_id=$(cli -h "$node_host" CLUSTER MYID) || again "$node_host does not respond"
@@ -17,7 +17,11 @@ if [ "$role" = master ]; then ok; fi
 # Its template has done that.
 case $own_flags in *slave*) ok ;; esac
 
-masters=$(printf '%s\n' "$nodes" | while read -r id _ _ _ _ _ _ _ ranges; do [ -z "$ranges" ] || echo "$id"; done)
+# A replica sends its password to its master, and takes its data from there.
+masters=$(printf '%s\n' "$nodes" | while read -r id address _ _ _ _ _ _ ranges; do
+  if [ -n "$ranges" ] && is_own_node "$id" "$address"; then echo "$id"; fi
+done)
+[ -n "$masters" ] || failed "no master with slots is a running pod of this database"
 followed=$(printf '%s\n' "$nodes" | while read -r _ _ _ master _; do echo "$master"; done)
 target='' fewest=16384
 for id in $masters; do

@@ -1,6 +1,6 @@
 //! Parser for `CLUSTER NODES`: the nodes of a Redis Cluster as one of them lists them.
 
-use crate::engine::answer::one_line;
+use crate::engine::answer::unexpected;
 
 /// Number of hash slots in a cluster.
 pub(super) const SLOTS: u32 = 16384;
@@ -39,7 +39,7 @@ impl Nodes {
     pub(super) fn read(text: &str) -> Result<Self, String> {
         let (mut myself, mut others, mut pending) = (None, Vec::new(), 0);
         for line in text.lines().map(str::trim).filter(|line| !line.is_empty()) {
-            let (node, flags) = ListedNode::read(line).ok_or_else(|| one_line(line))?;
+            let (node, flags) = ListedNode::read(line).ok_or_else(|| unexpected(line))?;
             if flags.contains(&"myself") {
                 myself = Some(node);
             } else if flags.contains(&"handshake") || flags.contains(&"noaddr") {

@@ -11,6 +11,11 @@ const DATA_FILES: &str = concat!(
     include_str!("started-empty.sh"),
     include_str!("data-files.sh")
 );
+const OWN_NODES: &str = concat!(
+    include_str!("../recipients.sh"),
+    include_str!("own-nodes.sh")
+);
+const MEET: &str = include_str!("meet.sh");
 const SLOTS: &str = concat!(include_str!("../recipients.sh"), include_str!("slots.sh"));
 const MODULES: &str = include_str!("modules.sh");
 const ENTRIES: &str = concat!(
@@ -20,10 +25,9 @@ const ENTRIES: &str = concat!(
 
 operations! {
     REJOIN = "redis.rejoin-cluster" (Host, Word, Optional(&Word))
-        => |args| server(concat!(include_str!("meet.sh"), include_str!("rejoin.sh")), args);
-    REMOVE_NODE = "redis.remove-node" (Word) => |args| {
-        server(concat!(include_str!("../recipients.sh"), include_str!("remove-node.sh")), args)
-    };
+        => |args| server(&[OWN_NODES, MEET, include_str!("rejoin.sh")].concat(), args);
+    REMOVE_NODE = "redis.remove-node" (Word)
+        => |args| server(&[OWN_NODES, include_str!("remove-node.sh")].concat(), args);
     /// The node ID of the master, and those of the masters that get its slots.
     SPREAD_SLOTS = "redis.spread-slots" (Word, Word) [Word]
         => |args| server(&[SLOTS, include_str!("spread-slots.sh")].concat(), args);
@@ -31,7 +35,7 @@ operations! {
     TAKE_SLOTS = "redis.take-slots" (Host)
         => |args| server(&[SLOTS, include_str!("take-slots.sh")].concat(), args);
     JOIN_CLUSTER = "redis.join-cluster" (Host, OneOf(&["master", "replica"]))
-        => |args| server(concat!(include_str!("meet.sh"), include_str!("join-cluster.sh")), args);
+        => |args| server(&[OWN_NODES, MEET, include_str!("join-cluster.sh")].concat(), args);
     RESET_SENTINEL = "redis.reset-sentinel" (Text)
         => |args| sentinel(include_str!("reset-sentinel.sh"), args);
     TEST_CONNECTION = "redis.test-connection" (Host, Number)

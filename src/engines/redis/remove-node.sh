@@ -9,16 +9,12 @@ nodes=$(cli CLUSTER NODES)
 printf '%s\n' "$nodes" | while read -r _ _ flags _ _ _ _ _ slots; do
   case $flags in *myself*) [ -z "$slots" ] || failed "the node has slots: $slots" ;; esac
 done
-# Prints HOST:PORT at which the node $id may get the password. The cluster bus has no login, so any
-# pod can join it under any $announced address.
+# Prints HOST:PORT at which the node $id, which has $announced this address, may get the password.
 locate() {
   id=$1 announced=$2
   if [ -z "$password" ]; then echo "$announced" && return; fi
   if ip=$(recipient "${member_recipients-}" "${announced%:*}"); then echo "$ip:${announced##*:}" && return; fi
-  # A member may announce a load balancer.
-  for ip in $(for entry in ${member_recipients-}; do echo "${entry#*=}"; done | sort -u); do
-    if [ "$(cli -h "$ip" CLUSTER MYID </dev/null)" = "$id" ]; then echo "$ip:$port" && return; fi
-  done
+  if ip=$(pod_of_node "$id"); then echo "$ip:$port" && return; fi
   failed "the node $id at $announced gets no password: it is not a running member of this database"
 }
 addresses=$(printf '%s\n' "$nodes" | while read -r id address flags _; do

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::info::parts;
 use super::probe;
 use super::topology::{ProbedPod, ProbedPods};
-use crate::engine::answer::{self, identifier, one_line};
+use crate::engine::answer::{self, identifier, quoted};
 use crate::model::{Known, Part, PartCopy, Pod, ProbeOutput};
 
 /// A sentinel sends `INFO` to its master every 10 s.
@@ -113,7 +113,7 @@ fn monitored(parts: &BTreeMap<&str, &str>, at: &str) -> Result<Vec<MonitoredMast
         .get(format!("masters{at}").as_str())
         .ok_or("unexpected output: no masters")?;
     if !at.is_empty() && records(masters).is_empty() {
-        return Err(answer::quoted(masters));
+        return Err(quoted(masters));
     }
     let part =
         |section: &str, name: &str| parts.get(format!("{section}{at} {name}").as_str()).copied();
@@ -132,10 +132,8 @@ fn monitored(parts: &BTreeMap<&str, &str>, at: &str) -> Result<Vec<MonitoredMast
             others: addresses(part("sentinels", name)?)?,
             failover_blocked: match part("ckquorum", name) {
                 Some(reply) if reply.starts_with("OK ") => Known::Value(None),
-                Some(reply) if reply.starts_with("NOQUORUM ") => {
-                    Known::Value(Some(one_line(reply)))
-                }
-                Some(reply) => Known::Unknown(one_line(reply)),
+                Some(reply) if reply.starts_with("NOQUORUM ") => Known::Value(Some(quoted(reply))),
+                Some(reply) => Known::Unknown(quoted(reply)),
                 None => Known::unknown("not reported"),
             },
         })

@@ -13,11 +13,11 @@ count_slots() {
     echo "$sum"
   }
 }
-# The tools log in to every node that the cluster lists, and any pod can join the cluster bus.
+# The tools log in to every node that the cluster lists, at the address that it has announced.
 require_own_nodes() {
   printf '%s\n' "$nodes" | while read -r _ address _; do
     address=${address%%@*}
-    [ -z "$password" ] || recipient "${member_recipients-}" "${address%:*}" >/dev/null || failed "the node at $address is no pod of this database"
+    [ -z "$password" ] || is_recipient "${member_recipients-}" "${address%:*}" || failed "the node at $address is no pod of this database"
   done
 }
 # Moves $3 slots from the node $1 to the node $2.

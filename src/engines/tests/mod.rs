@@ -4,6 +4,7 @@
 mod credentials;
 mod downtimes;
 mod hostile;
+mod markers;
 mod operations;
 #[cfg(target_os = "linux")]
 pub(crate) mod programs;

@@ -3,13 +3,18 @@
 use std::collections::BTreeSet;
 
 use crate::engine::operation::Parameter;
-use crate::engines::{argv, operations};
+use crate::engines::{ENGINES, argv, operations};
 use crate::plan::Operation;
 
 fn valid(parameter: Parameter) -> &'static str {
     match parameter {
         Parameter::Number | Parameter::Json => "1",
-        Parameter::Word | Parameter::Host | Parameter::Text => "a",
+        Parameter::Word | Parameter::Name | Parameter::Host | Parameter::Text => "a",
+        Parameter::PasswordHash => concat!(
+            "#",
+            "0123456789abcdef0123456789abcdef",
+            "0123456789abcdef0123456789abcdef"
+        ),
         Parameter::NodeName => "a@a",
         Parameter::Path => "/a",
         Parameter::OneOf(words) => words[0],
@@ -88,4 +93,29 @@ fn unknown_operations_and_wrong_numbers_of_arguments_are_refused() {
         build("redis.change-master", &["a"]).is_err()
             && build("mysql.set-variables", &["a"]).is_err()
     );
+}
+
+#[test]
+fn no_argument_of_a_repair_can_be_a_host_an_option_or_a_statement() {
+    let repairs = ENGINES
+        .iter()
+        .flat_map(|engine| [engine.clients.repairs, engine.clients.stopped_repairs].concat());
+    for repair in repairs {
+        let types = [repair.parameters, repair.repeated].concat();
+        let arguments: Vec<&str> = types.into_iter().map(valid).collect();
+        assert_eq!(repair.call(&arguments).err(), None);
+        for at in 0..arguments.len() {
+            for hostile in [
+                "a'", "a\"", "a;", "a b", "--help", "host=a", "a://b", "$(id)",
+            ] {
+                let mut arguments = arguments.clone();
+                arguments[at] = hostile;
+                assert!(
+                    repair.call(&arguments).is_err(),
+                    "{} {hostile}",
+                    repair.name
+                );
+            }
+        }
+    }
 }

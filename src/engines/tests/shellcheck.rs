@@ -92,15 +92,10 @@ fn other_commands() -> Vec<(String, Vec<String>)> {
         if let Some(console) = (engine.console)(&workload, &container, &["word"]) {
             commands.push((format!("{}.console", engine.name), console));
         }
-        for &(name, _) in engine.clients.repairs {
-            let words = [name.to_owned()];
-            commands.push((
-                format!("{}.{name}", engine.name),
-                engine.repair_command(&words).unwrap(),
-            ));
-        }
-        if let Some(argv) = engine.stopped_repair_command(&["reset-password".to_owned()]) {
-            commands.push((format!("{}.reset-stopped", engine.name), argv));
+        let repairs = [engine.clients.repairs, engine.clients.stopped_repairs].concat();
+        for (number, repair) in repairs.into_iter().enumerate() {
+            let name = format!("{}.{}-{number}", engine.name, repair.name);
+            commands.push((name, repair.without_arguments().argv()));
         }
         if let Some(shutdown) = engine.shutdown_command() {
             commands.push((format!("{}.shutdown", engine.name), shutdown));
@@ -192,4 +187,31 @@ fn every_assembled_script_passes_shellcheck() {
         String::from_utf8_lossy(&output.stderr),
         directory.keep().display()
     );
+}
+
+/// A session with other options would have the `search_path` that the owner of its database has
+/// chosen. `tests/scripts/cures` shows on a server what follows from that.
+#[test]
+fn each_script_that_sets_the_options_of_postgres_fixes_the_search_path() {
+    // A pooler and a connection for replication refuse options, and the console is that of a
+    // person. Their statements name the schema, or call no function.
+    let without_options = [
+        "postgres/console.sh",
+        "postgres/pgbouncer/console.sh",
+        "postgres/pgpool.sh",
+        "postgres/preconditions/test-login.sh",
+        "postgres/promotion/configure-standby.sh",
+        "postgres/promotion/connect-helper.sh",
+        "postgres/promotion/verify-write.sh",
+    ];
+    let mut found = Vec::new();
+    for Fragment { path, code, .. } in fragments() {
+        let replaces_options = code.contains("PGOPTIONS") && !code.contains("\"$PGOPTIONS");
+        if replaces_options && !code.contains("-c search_path=pg_catalog") {
+            let path = path.to_string_lossy();
+            found.push(path.rsplit("src/engines/").next().unwrap().to_owned());
+        }
+    }
+    found.sort();
+    assert_eq!(found, without_options);
 }

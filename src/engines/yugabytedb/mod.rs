@@ -10,6 +10,7 @@ mod removal;
 mod tests;
 mod universe;
 
+use crate::engine::answer::identifier;
 use crate::engine::condition::{WithId, judge};
 use crate::engine::fingerprint::Fingerprint;
 use crate::engine::peers::{self, Peer};
@@ -208,7 +209,7 @@ fn summary(universe: &Universe<'_>) -> String {
         .find(|row| row.role == Some("LEADER"));
     parts.push(leader.map_or_else(
         || "no leader".to_owned(),
-        |row| format!("led by {}", row.address),
+        |row| format!("led by {}", identifier(row.address)),
     ));
     if let Ok(servers) = &universe.servers {
         let alive = servers.iter().filter(|row| row.is_alive()).count();

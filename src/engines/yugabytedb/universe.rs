@@ -3,7 +3,7 @@
 use serde::Deserialize;
 
 use super::ID;
-use crate::engine::answer::{self, one_line};
+use crate::engine::answer::{self, identifier};
 use crate::engine::sections::Sections;
 use crate::model::{Known, Pod, ProbeOutput};
 
@@ -180,7 +180,7 @@ impl<'a> Universe<'a> {
         });
         let version = sections
             .json::<Build>("build")
-            .map(|build| one_line(&build.version_number));
+            .map(|build| identifier(&build.version_number));
         Ok(Self {
             replication_factor: replication_factor.map_err(Clone::clone),
             blacklist: blacklist.map_err(Clone::clone),

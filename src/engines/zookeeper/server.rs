@@ -79,7 +79,7 @@ impl Server {
                 return Err(answer::unexpected(body.lines().next().unwrap_or_default()));
             }
         };
-        let id = setting("myid").map(one_line);
+        let id = setting("myid").map(answer::identifier);
         let listed = if is_standalone {
             Ok(BTreeMap::from([(
                 id.clone().unwrap_or_default(),
@@ -104,7 +104,7 @@ impl Server {
             clients: stat("Connections")
                 .and_then(|number| number.parse::<u32>().ok())
                 .map(|all| all.saturating_sub(own_connections)),
-            zxid: stat("Zxid").map(one_line),
+            zxid: stat("Zxid").map(answer::identifier),
             reconfig_enabled: setting("reconfigEnabled") == Some("true"),
             listed,
         })
@@ -133,7 +133,7 @@ fn servers(body: &str) -> Result<BTreeMap<String, String>, String> {
         .lines()
         .filter_map(|line| line.strip_prefix("server.")?.split_once('='));
     let found: BTreeMap<String, String> = found
-        .map(|(id, address)| (one_line(id), one_line(address)))
+        .map(|(id, address)| (answer::identifier(id), one_line(address)))
         .collect();
     if found.is_empty() {
         Err("its configuration lists no servers".to_owned())

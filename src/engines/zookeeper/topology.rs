@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::server::{Server, host, is_voter};
 use crate::engine::addition::separate_cluster;
-use crate::engine::answer::common_value;
+use crate::engine::answer::{common_value, identifier};
 use crate::engine::probed;
 use crate::engine::voting_group::{MemberReport, RaftRole, RoleNames, VotingGroup, VotingMember};
 use crate::model::{Known, Pod, PodName, ProbeOutput, Rule, Sessions, Topology, Workload};
@@ -101,7 +101,7 @@ pub(super) fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput])
 fn voting_member((id, address): (&String, &String)) -> VotingMember {
     VotingMember {
         id: id.clone(),
-        name: format!("server {id} ({})", host(address)),
+        name: format!("server {id} ({})", identifier(host(address))),
         is_voter: is_voter(address),
         reachable: Known::unknown("no pod of this StatefulSet"),
         hosts: vec![host(address).to_owned()],

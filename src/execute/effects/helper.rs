@@ -6,13 +6,15 @@ use serde_json::{Value, json};
 
 use super::binding::Bindings;
 use super::fence::Fence;
+use super::labels::PodLabeller;
 use super::pod_template::{
-    self, Mesh, Origin, SCHEDULING_FIELDS, configuration_volume, security_context,
+    self, OPERATION_ANNOTATION, Origin, Purpose, SCHEDULING_FIELDS, configuration_volume,
+    security_context,
 };
-use super::{StageProgress, elements, labels, ownership, pick, remove, statefulset};
+use super::{StageProgress, elements, ownership, pick, remove, statefulset};
 use crate::cluster::{Cluster, ClusterError, Stored};
 use crate::engines;
-use crate::model::{HELPER_LABEL, Labels, PodName, keeper_name};
+use crate::model::{HELPER_LABEL, PodName, keeper_name};
 use crate::phrase::{Quote, kubectl, text};
 use crate::plan::{
     HelperPod, HelperVolumes, Plan, RelocatedClaim, RunId, Stage, WholeVolume, WorkloadRef,
@@ -37,10 +39,6 @@ const CONTAINER_FIELDS: &[&str] = &[
 ];
 
 const MOUNT_FIELDS: &[&str] = &["mountPath", "name", "readOnly", "subPath", "subPathExpr"];
-
-/// The annotation of a helper pod with its operation. Its command cannot be compared: admission
-/// webhooks may wrap it.
-pub(super) const OPERATION_ANNOTATION: &str = "kubectl-stateful.io/operation";
 
 /// The name of a [`WholeVolume`] in its pod, and of the directory in which `volume.sh` expects it.
 const WHOLE_VOLUME: &str = "kubectl-stateful";
@@ -161,6 +159,19 @@ pub(in crate::execute) async fn build(
     helper: &HelperPod,
     argv: &[String],
 ) -> Result<Value, ClusterError> {
+    let operation = helper.operation.to_string();
+    build_for_operation(cluster, plan, run, helper, argv, &operation).await
+}
+
+/// Like [`build`], with any text as its [`OPERATION_ANNOTATION`].
+pub(super) async fn build_for_operation(
+    cluster: &Cluster,
+    plan: &Plan,
+    run: &RunId,
+    helper: &HelperPod,
+    argv: &[String],
+    operation: &str,
+) -> Result<Value, ClusterError> {
     let workload = &plan.workload;
     let set = statefulset::read(cluster, workload).await?;
     let admitted = pod_template::admitted_pod(cluster, workload, &helper.member).await?;
@@ -172,9 +183,8 @@ pub(in crate::execute) async fn build(
         Some((_, relocation)) => relocation.claims.as_slice(),
         None => &[],
     };
-    let of_mesh = origin.mesh_switches(Mesh::LikeMember, "labels");
-    let labels = labels::of_pods(cluster, workload, run, of_mesh).await?;
-    manifest(origin, helper, replaced, argv, &labels).map_err(ClusterError::Malformed)
+    let labeller = PodLabeller::read(cluster, workload, run).await?;
+    manifest(origin, helper, replaced, argv, operation, &labeller).map_err(ClusterError::Malformed)
 }
 
 /// What a helper pod that has succeeded reports to the user, if anything.
@@ -459,7 +469,8 @@ fn manifest(
     helper: &HelperPod,
     replaced: &[RelocatedClaim],
     argv: &[String],
-    labels: &Labels,
+    operation: &str,
+    labeller: &PodLabeller,
 ) -> Result<Value, String> {
     let template = origin.template();
     let server = pod_template::container(template, helper.container.as_str())?;
@@ -502,23 +513,22 @@ fn manifest(
         mount_whole_volume(&mut spec, volume);
     }
 
-    let mut pod = origin.pod(&helper.name, spec, labels, Mesh::LikeMember);
-    pod["metadata"]["annotations"][OPERATION_ANNOTATION] = json!(helper.operation.to_string());
-    if engines::needs_member_name(&helper.operation) {
-        take_member_name(&mut pod, origin.set, &helper.member);
+    let has_member_name = engines::needs_member_name(&helper.operation);
+    let purpose = Purpose::Helper {
+        operation,
+        has_member_name,
+    };
+    let mut pod = origin.pod(&helper.name, spec, purpose, labeller);
+    if has_member_name {
+        take_member_name(&mut pod["spec"], origin.set, &helper.member);
     }
     Ok(pod)
 }
 
-/// Makes the DNS name of a member lead to its helper pod, which needs the labels that the governing
-/// Service selects. That Service publishes pods that are not ready, or its members could not have
-/// found each other. The helper pod never becomes ready, so other Services send it no client.
-fn take_member_name(pod: &mut Value, set: &Value, member: &PodName) {
-    let labels = set["spec"]["template"]["metadata"]["labels"].as_object();
-    for (key, value) in labels.into_iter().flatten() {
-        pod["metadata"]["labels"][key] = value.clone();
-    }
-    let spec = &mut pod["spec"];
+/// Makes the DNS name of a member lead to its helper pod. The governing Service publishes pods that
+/// are not ready, or its members could not have found each other. The helper pod never becomes
+/// ready, so other Services send it no client.
+fn take_member_name(spec: &mut Value, set: &Value, member: &PodName) {
     spec["hostname"] = json!(member);
     spec["subdomain"] = set["spec"]["serviceName"].clone();
     spec["readinessGates"] = json!([{"conditionType": "kubectl-stateful.io/never"}]);
@@ -632,7 +642,7 @@ mod tests {
         };
         let argv = ["sh", "-c", "true"].map(str::to_owned);
         let origin = Origin { set, admitted };
-        manifest(origin, &helper, &[], &argv, &Labels::new()).expect("a pod")
+        manifest(origin, &helper, &[], &argv, "", &PodLabeller::default()).expect("a pod")
     }
 
     #[test]
@@ -733,7 +743,11 @@ mod tests {
                 "serviceAccountName": "db",
                 "imagePullSecrets": [{"name": "registry"}],
                 "securityContext": {"fsGroup": 1_000_680_000},
-                "containers": [{"name": "proxy"}, {"name": "postgres", "securityContext": context}],
+                "initContainers": [{"name": "istio-proxy"}],
+                "containers": [
+                    {"name": "linkerd-proxy"},
+                    {"name": "postgres", "securityContext": context},
+                ],
             },
         });
 
@@ -742,12 +756,7 @@ mod tests {
             assert_eq!(pod["spec"][field], member["spec"][field], "{field}");
         }
         assert_eq!(pod["spec"]["containers"][0]["securityContext"], context);
-        let origin = Origin {
-            set: &set,
-            admitted: Some(&member),
-        };
-        assert_eq!(origin.mesh_switches(Mesh::LikeMember, "labels").len(), 1);
-        assert_eq!(origin.mesh_switches(Mesh::Outside, "labels").len(), 0);
+        assert_eq!(pod["metadata"]["labels"]["sidecar.istio.io/inject"], "true");
         assert_eq!(
             pod["metadata"]["annotations"]["linkerd.io/inject"],
             "enabled"
@@ -758,6 +767,17 @@ mod tests {
             build_for(&set, Some(&member))["spec"]["containers"][0]["securityContext"],
             json!({"runAsUser": 1_000_680_000, "runAsGroup": 5})
         );
+    }
+
+    #[test]
+    fn a_helper_pod_joins_no_mesh_whose_proxy_its_member_lacks() {
+        let spec = json!({"containers": [{"name": "postgres"}, {"name": "kuma-sidecar"}]});
+        let set = json!({"spec": {"template": {"spec": spec}}});
+        let switches = json!({"sidecar.istio.io/inject": "true", "linkerd.io/inject": "enabled"});
+        let member =
+            json!({"metadata": {"labels": switches, "annotations": switches}, "spec": spec});
+        let metadata = build_for(&set, Some(&member))["metadata"].to_string();
+        assert!(!metadata.contains("inject"), "{metadata}");
     }
 
     #[test]

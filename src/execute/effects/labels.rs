@@ -46,35 +46,84 @@ pub(in crate::execute) async fn label_claim(
     Ok(())
 }
 
-/// The labels of the helper and copy pods of a run. `given` has those for a service mesh.
-pub(super) async fn of_pods(
-    cluster: &Cluster,
-    workload: &WorkloadRef,
-    run: &RunId,
-    mut given: Labels,
-) -> Result<Labels, ClusterError> {
-    let set = find_statefulset(cluster, workload)
-        .await?
-        .unwrap_or_default();
-    let selectors = Box::pin(pod_selectors(cluster, &workload.namespace, &set)).await?;
-    given.insert(HELPER_LABEL.to_owned(), run.0.clone());
-    Ok(created_labels(&set, CreatedObject::Pod(&selectors), &given))
+/// Everything that decides the labels of the helper and copy pods of a run.
+#[derive(Default)]
+pub(super) struct PodLabeller {
+    set: Workload,
+    run: String,
+    /// The selectors that would send clients to a pod, count it, adopt it, or schedule other pods
+    /// by it.
+    avoided: Vec<Selector>,
+    /// The selector of the governing Service.
+    governing: Labels,
 }
 
-/// The selectors that would send clients to a pod, count it, adopt it, or schedule other pods by
-/// it.
-async fn pod_selectors(
-    cluster: &Cluster,
-    namespace: &Namespace,
+impl PodLabeller {
+    pub(super) async fn read(
+        cluster: &Cluster,
+        workload: &WorkloadRef,
+        run: &RunId,
+    ) -> Result<Self, ClusterError> {
+        let set = find_statefulset(cluster, workload)
+            .await?
+            .unwrap_or_default();
+        let namespace = &workload.namespace;
+        let (services, pdbs, stateful_sets, daemon_sets, replica_sets) = Box::pin(async {
+            tokio::try_join!(
+                list::<Service>(cluster, namespace),
+                list::<PodDisruptionBudget>(cluster, namespace),
+                list::<StatefulSet>(cluster, namespace),
+                list::<DaemonSet>(cluster, namespace),
+                list::<ReplicaSet>(cluster, namespace),
+            )
+        })
+        .await?;
+        let controllers = [stateful_sets, daemon_sets, replica_sets];
+        let controllers: Vec<Value> = controllers.into_iter().flatten().flatten().collect();
+        let avoided = pod_selectors(&set, services.as_deref(), pdbs.as_deref(), &controllers);
+
+        let mut named = services.iter().flatten();
+        let governing = named
+            .find(|service| service["metadata"]["name"] == set.service.as_str())
+            .and_then(|service| Labels::deserialize(&service["spec"]["selector"]).ok())
+            .unwrap_or_else(|| set.selector.labels.clone());
+        Ok(Self {
+            set,
+            run: run.0.clone(),
+            avoided,
+            governing,
+        })
+    }
+
+    /// The labels of a pod that is in no mesh, and that no Service selects.
+    pub(super) fn plain(&self) -> Labels {
+        self.labels(Labels::new(), false)
+    }
+
+    /// `given` has the switches of a mesh. The DNS name of a member leads to a pod only if the
+    /// governing Service selects that.
+    pub(super) fn labels(&self, mut given: Labels, has_member_name: bool) -> Labels {
+        given.insert(HELPER_LABEL.to_owned(), self.run.clone());
+        let none = Labels::new();
+        let pod = CreatedObject::Pod {
+            avoided: &self.avoided,
+            selected_by: if has_member_name {
+                &self.governing
+            } else {
+                &none
+            },
+        };
+        created_labels(&self.set, pod, &given)
+    }
+}
+
+/// A list is `None` if it is unknown.
+fn pod_selectors(
     set: &Workload,
-) -> Result<Vec<Selector>, ClusterError> {
-    let (services, pdbs, stateful_sets, daemon_sets, replica_sets) = tokio::try_join!(
-        list_specs::<Service>(cluster, namespace),
-        list_specs::<PodDisruptionBudget>(cluster, namespace),
-        list_specs::<StatefulSet>(cluster, namespace),
-        list_specs::<DaemonSet>(cluster, namespace),
-        list_specs::<ReplicaSet>(cluster, namespace),
-    )?;
+    services: Option<&[Value]>,
+    pdbs: Option<&[Value]>,
+    controllers: &[Value],
+) -> Vec<Selector> {
     let by_labels = |labels: Labels| Selector {
         labels,
         expressions: Vec::new(),
@@ -88,24 +137,23 @@ async fn pod_selectors(
             selectors.push(by_labels(Labels::from([label])));
         }
     }
-    for spec in services.unwrap_or_default() {
-        if let Ok(labels) = Labels::deserialize(&spec["selector"]) {
+    for service in services.unwrap_or_default() {
+        if let Ok(labels) = Labels::deserialize(&service["spec"]["selector"]) {
             selectors.push(by_labels(labels));
         }
     }
-    for specs in [pdbs, stateful_sets, daemon_sets, replica_sets] {
-        for spec in specs.unwrap_or_default() {
-            selectors.extend(parse_selector(&spec["selector"]));
-            for rules in ["affinity", "topologySpreadConstraints"] {
-                selectors.extend(selectors_in(&spec["template"]["spec"][rules]));
-            }
+    for object in pdbs.unwrap_or_default().iter().chain(controllers) {
+        let spec = &object["spec"];
+        selectors.extend(parse_selector(&spec["selector"]));
+        for rules in ["affinity", "topologySpreadConstraints"] {
+            selectors.extend(selectors_in(&spec["template"]["spec"][rules]));
         }
     }
-    Ok(selectors)
+    selectors
 }
 
-/// The `spec` of each object of a kind; `None` if the user may not list them.
-async fn list_specs<K: Resource<Scope = NamespaceResourceScope> + DeserializeOwned>(
+/// The objects of a kind; `None` if the user may not list them.
+async fn list<K: Resource<Scope = NamespaceResourceScope> + DeserializeOwned>(
     cluster: &Cluster,
     namespace: &Namespace,
 ) -> Result<Option<Vec<Value>>, ClusterError> {
@@ -114,10 +162,7 @@ async fn list_specs<K: Resource<Scope = NamespaceResourceScope> + DeserializeOwn
         listed => listed?,
     };
     Ok(Some(
-        objects
-            .iter()
-            .map(|object| object.json()["spec"].clone())
-            .collect(),
+        objects.iter().map(|object| object.json().clone()).collect(),
     ))
 }
 

@@ -3,7 +3,7 @@
 
 use itertools::Itertools;
 
-use super::labels;
+use super::labels::PodLabeller;
 use crate::cluster::{Cluster, ClusterError, Filter, Scope};
 use crate::model::{Labels, Namespace, NetworkPolicy, Snapshot, blocking_connection};
 use crate::plan::{RunId, WorkloadRef};
@@ -19,7 +19,7 @@ pub(crate) async fn blocking_helper_pod(
     port: u16,
 ) -> Result<Vec<String>, ClusterError> {
     let policies = list(cluster, &workload.namespace).await?;
-    let helper = labels::of_pods(cluster, workload, run, Labels::new()).await?;
+    let helper = PodLabeller::read(cluster, workload, run).await?.plain();
     Ok(blocking_connection(&policies, &helper, member, port)
         .into_iter()
         .map(str::to_owned)
@@ -56,7 +56,7 @@ async fn isolating_copy_pods(
     run: &RunId,
 ) -> Result<String, ClusterError> {
     let policies = list(cluster, &workload.namespace).await?;
-    let pod = labels::of_pods(cluster, workload, run, Labels::new()).await?;
+    let pod = PodLabeller::read(cluster, workload, run).await?.plain();
     Ok(policies
         .iter()
         .filter(|policy| policy.pods.matches(&pod))

@@ -8,10 +8,12 @@
 use k8s_openapi::api::core::v1::{EnvVar, Pod};
 use serde_json::{Value, json};
 
+use super::labels::PodLabeller;
 use super::{elements, pick, statefulset};
 use crate::cluster::{Cluster, ClusterError, Stored};
 use crate::model::{
-    DEFAULT_CONTAINER, HELPER_LABEL, Labels, MESH_SWITCHES, PodName, REVISION_LABEL,
+    DEFAULT_CONTAINER, HELPER_LABEL, Labels, PodName, REVISION_LABEL, has_proxy_of, is_mesh_switch,
+    is_opt_out,
 };
 use crate::plan::WorkloadRef;
 
@@ -65,13 +67,21 @@ const CAPABILITIES: &[&str] = &[
 /// The CSI driver that provides secrets as files.
 const SECRETS_DRIVER: &str = "secrets-store.csi.k8s.io";
 
-/// Whether a created pod is in the service mesh of its member.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Mesh {
-    /// It connects to members, which may accept nothing else.
-    LikeMember,
+/// The annotation of a helper pod with its operation. Its command cannot be compared: admission
+/// webhooks may wrap it.
+pub(super) const OPERATION_ANNOTATION: &str = "kubectl-stateful.io/operation";
+
+/// What a created pod is for. That alone decides its labels and annotations.
+#[derive(Clone, Copy)]
+pub(super) enum Purpose<'a> {
+    /// It connects to members, which may accept only pods of their mesh.
+    Helper {
+        operation: &'a str,
+        /// Whether the DNS name of its member must lead to it.
+        has_member_name: bool,
+    },
     /// It connects only to another created pod, and has its own encryption.
-    Outside,
+    Copy,
 }
 
 /// The member that a pod is created for.
@@ -118,8 +128,15 @@ impl<'a> Origin<'a> {
         ))
     }
 
-    /// Completes the manifest of a pod whose first container does the work.
-    pub(super) fn pod(self, name: &str, mut spec: Value, labels: &Labels, mesh: Mesh) -> Value {
+    /// Completes the manifest of a pod whose first container does the work. Labels and annotations
+    /// make webhooks add containers and tokens, so nothing may add one afterwards.
+    pub(super) fn pod(
+        self,
+        name: &str,
+        mut spec: Value,
+        purpose: Purpose<'_>,
+        labeller: &PodLabeller,
+    ) -> Value {
         let inherited = pick(self.template(), COMMON_FIELDS)
             .into_iter()
             .chain(pick(self.template(), ADMITTED_FIELDS))
@@ -130,42 +147,56 @@ impl<'a> Origin<'a> {
         spec["restartPolicy"] = json!("Never");
         spec["automountServiceAccountToken"] = json!(false);
 
+        let mut annotations = json!(self.mesh_switches(purpose, "annotations"));
         // The Cluster Autoscaler evicts no pod without a controller. Its own annotation would make
         // GKE Autopilot require another kind of node.
-        let mut metadata = json!({
+        annotations["karpenter.sh/do-not-disrupt"] = json!("true");
+        annotations[DEFAULT_CONTAINER] = spec["containers"][0]["name"].clone();
+        let has_member_name = match purpose {
+            Purpose::Helper {
+                operation,
+                has_member_name,
+            } => {
+                annotations[OPERATION_ANNOTATION] = json!(operation);
+                has_member_name
+            }
+            Purpose::Copy => {
+                annotations["linkerd.io/inject"] = json!("disabled");
+                annotations["sidecar.istio.io/inject"] = json!("false");
+                false
+            }
+        };
+
+        let metadata = json!({
             "name": name,
-            "labels": labels,
-            "annotations": {
-                "karpenter.sh/do-not-disrupt": "true",
-                DEFAULT_CONTAINER: spec["containers"][0]["name"],
-            },
+            "labels": labeller.labels(self.mesh_switches(purpose, "labels"), has_member_name),
+            "annotations": annotations,
             "ownerReferences": [{
                 "apiVersion": "apps/v1", "kind": "StatefulSet",
                 "name": self.set.pointer("/metadata/name"),
                 "uid": self.set.pointer("/metadata/uid"),
             }],
         });
-        for (key, value) in self.mesh_switches(mesh, "annotations") {
-            metadata["annotations"][key] = json!(value);
-        }
-        if mesh == Mesh::Outside {
-            metadata["annotations"]["linkerd.io/inject"] = json!("disabled");
-            metadata["annotations"]["sidecar.istio.io/inject"] = json!("false");
-        }
         json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec})
     }
 
     /// The `labels` or the `annotations` of the member by which a pod joins its mesh, or stays out.
-    /// A mesh adds privileged containers, so only an admitted pod can opt in.
-    pub(super) fn mesh_switches(self, mesh: Mesh, place: &str) -> Labels {
+    /// A mesh adds privileged containers, so a pod joins it only if admission has done the same to
+    /// the member.
+    fn mesh_switches(self, purpose: Purpose<'_>, place: &str) -> Labels {
         let member = self.admitted.unwrap_or(&self.set["spec"]["template"]);
-        let may_opt_in = mesh == Mesh::LikeMember && self.admitted.is_some();
+        let spec = &member["spec"];
+        let containers = elements(&spec["initContainers"]).chain(elements(&spec["containers"]));
+        let names: Vec<&str> = containers.filter_map(|one| one["name"].as_str()).collect();
+        let may_join = matches!(purpose, Purpose::Helper { .. }) && self.admitted.is_some();
+
         let mut switches = Labels::new();
-        for key in MESH_SWITCHES {
-            if let Some(value) = member["metadata"][place][key].as_str()
-                && (may_opt_in || matches!(value, "false" | "disabled" | "none"))
+        for (key, value) in member["metadata"][place].as_object().into_iter().flatten() {
+            if let Some(value) = value.as_str()
+                && is_mesh_switch(key)
+                && (is_opt_out(value) || (may_join && has_proxy_of(key, &names)))
             {
-                switches.insert((*key).to_owned(), value.to_owned());
+                switches.insert(key.clone(), value.to_owned());
             }
         }
         switches

@@ -1,6 +1,7 @@
 //! The member and the command of `exec`.
 
-use crate::model::{ContainerName, Known, Member, PodName, Role, Script};
+use crate::engine::RepairCall;
+use crate::model::{ContainerName, Known, Member, Pod, PodName, Role, Script};
 use crate::phrase::few;
 use crate::planner::Situation;
 
@@ -63,14 +64,6 @@ pub fn replica(situation: &Situation<'_>) -> Result<PodName, String> {
         .ok_or_else(|| format!("{} has no working replica", situation.display()))
 }
 
-/// A command in a member.
-pub struct Session {
-    /// The word for the role of the member.
-    pub role: Option<String>,
-    pub container: ContainerName,
-    pub argv: Vec<String>,
-}
-
 /// Whether the image is known to have a shell: the probes of its engine are scripts.
 fn has_shell(situation: &Situation<'_>, member: &PodName, container: &ContainerName) -> bool {
     let set = situation.set_of(member.as_str());
@@ -80,24 +73,38 @@ fn has_shell(situation: &Situation<'_>, member: &PodName, container: &ContainerN
     })
 }
 
+/// The container of a member in which `exec` runs.
+pub fn container(situation: &Situation<'_>, member: &PodName) -> ContainerName {
+    situation.container_of(member)
+}
+
+/// The repair that the user's words name, if any, or what is wrong with its arguments.
+pub fn repair(situation: &Situation<'_>, words: &[String]) -> Option<Result<RepairCall, String>> {
+    situation.engine.repair(words)
+}
+
 /// Runs the user's words, or without any the engine's client, or else a shell; `None` if they name
 /// no program and neither is known.
-pub fn open(situation: &Situation<'_>, member: &PodName, words: &[String]) -> Option<Session> {
+pub fn program(
+    situation: &Situation<'_>,
+    member: &PodName,
+    words: &[String],
+) -> Option<Vec<String>> {
     let container = situation.container_of(member);
     let set = situation.set_of(member.as_str());
     let is_program = words.first().is_some_and(|word| !word.starts_with('-'));
-    let argv = match situation.engine.exec_command(set, &container, words) {
-        Some(argv) => argv,
-        None if is_program => words.to_vec(),
+    let borrowed: Vec<&str> = words.iter().map(String::as_str).collect();
+    match (situation.engine.console)(set, &container, &borrowed) {
+        Some(argv) => Some(argv),
+        None if is_program => Some(words.to_vec()),
         None if words.is_empty() && has_shell(situation, member, &container) => {
-            vec!["sh".to_owned()]
+            Some(vec!["sh".to_owned()])
         }
-        None => return None,
-    };
-    let role = situation.topology.role_word(member).map(str::to_owned);
-    Some(Session {
-        role,
-        container,
-        argv,
-    })
+        None => None,
+    }
+}
+
+/// The member that a word names, if that has a pod.
+pub fn member(situation: &Situation<'_>, name: &str) -> Option<PodName> {
+    situation.pod(&name.into()).map(Pod::name)
 }

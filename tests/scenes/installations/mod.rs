@@ -207,7 +207,7 @@ fn promote_prints_the_way_of_an_operator_with_the_names_of_this_database() {
     for (name, command) in [
         (
             "mysql-operator",
-            "kubectl exec orders-1 -n shop -c mysql -- mysql -ulocalroot",
+            "kubectl stateful exec orders-1 -n shop -- become-group-primary",
         ),
         ("percona-mysql", "kubectl delete pod orders-mysql-0 -n shop"),
         (

@@ -3,11 +3,8 @@
 trap 'echo "failed: $BASH_COMMAND"; tail -n 8 /tmp/log /tmp/errors /tmp/clients; exit 1' ERR
 set -E
 
-# Runs the printed command that contains the text $1.
-typed() {
-  local found=(/commands/*"$1"*)
-  sh "${found[0]}"
-}
+# Runs the repair that a finding prints as $1, or the one with that name and the other arguments.
+typed() { sh "/commands/$1" "${@:2}"; }
 
 fails() { if "$@"; then return 1; fi; }
 

@@ -121,9 +121,8 @@ const OPERATORS: &[Operator] = &[
         instead: "spec.instances of {}",
         only_grows: false,
         switch: Some(|| {
-            let command = kubectl("exec {candidate} -n {namespace} -c mysql", &[]).followed_by(
-                "-- mysql -ulocalroot -e 'SELECT group_replication_set_as_primary(@@server_uuid)'",
-            );
+            let command = kubectl("stateful exec {candidate} -n {namespace}", &[])
+                .followed_by("-- become-group-primary");
             text!(
                 "the operator has no switchover, and follows the group: {}",
                 command

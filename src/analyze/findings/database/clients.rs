@@ -4,15 +4,16 @@ use itertools::Itertools;
 
 use crate::analyze::facts::context::{DatabaseContext, SetContext};
 use crate::analyze::is_primary_label;
-use crate::engine::Engine;
 use crate::engine::answer::identifier;
-use crate::engine::clients::{Blocker, Observation, RESET_PASSWORD, Trouble, Worker};
+use crate::engine::clients::{Blocker, Observation, Trouble, Worker};
+use crate::engine::repair::RESET_PASSWORD;
+use crate::engine::{Engine, RepairCall};
 use crate::engines;
 use crate::model::{
     Call, Code, Command, Finding, Known, Member, Meta, Pod, Remedy, Request, Role, Severity,
     Topology, Variant,
 };
-use crate::phrase::{bytes, command, count, duration, is_plain, stateful_exec};
+use crate::phrase::{bytes, count, duration, is_plain};
 
 /// The largest `autovacuum_freeze_max_age`: autovacuum has failed if a database gets older.
 const OLD_TRANSACTION_AGE: u32 = 2_000_000_000;
@@ -23,10 +24,6 @@ const FINAL_TRANSACTION_AGE: u32 = (1 << 31) - 1 - 3_000_000;
 
 /// Shorter waits for a lock are part of ordinary work.
 const LONG_WAIT_SECONDS: u32 = 30;
-
-/// The labels by which Patroni marks the pods of a Citus cluster, and those of one of its groups.
-const CLUSTER_LABEL: &str = "cluster-name";
-const GROUP_LABEL: &str = "citus-group";
 
 /// A member with a pod.
 struct Server<'s> {
@@ -172,10 +169,8 @@ impl Server<'_> {
         let mut finding = finding
             .why("the image creates it only on an empty volume")
             .option("if the data is in another database, correct the name", None);
-        if is_plain(name) && is_plain(owner) {
-            let creation = self.cure(Trouble::MissingDatabase { name, owner });
-            finding.options.extend(creation);
-        }
+        let creation = self.cure(Trouble::MissingDatabase { name, owner });
+        finding.options.extend(creation);
         finding
     }
 
@@ -241,33 +236,30 @@ impl Server<'_> {
         let finding = Finding::new(Severity::Critical, Code::DataUnserved, self.pod, predicate)
             .why("queries of its shards fail");
         let listed = format!("pg_dist_node has {}:{port}", identifier(host));
-        let moved = self
-            .primary_of_group(group)
-            .filter(|pod| !pod.is_host(host) && is_plain(database))
-            .and_then(|pod| Some((pod, pod.ip.as_ref()?)));
-        let Some((pod, address)) = moved else {
-            let update = "bring that worker back, or give the coordinator its new address with \
-                          `citus_update_node`";
-            return finding.evidence(listed).option(update, None);
-        };
-
-        let update = command(
-            "psql -d {} -c \"SELECT citus_update_node({}, '{}', {})\"",
-            &[&database, &node, address, &port],
-        );
-        finding
-            .evidence(format!("{listed}, and {} is at {address}", pod.meta.name))
-            .option("give the coordinator that address", self.exec(&update))
+        if let Some(pod) = self.primary_of_group(group)
+            && let Some(address) = &pod.ip
+            && !pod.is_host(host)
+            && let Some(update) = self.cure(Trouble::MovedWorker {
+                database,
+                node,
+                pod: &pod.meta.name,
+            })
+        {
+            return finding
+                .evidence(format!("{listed}, and {} is at {address}", pod.meta.name))
+                .remedy(update);
+        }
+        let update = "bring that worker back, or give the coordinator its new address with \
+                      `pg_catalog.citus_update_node`";
+        finding.evidence(listed).option(update, None)
     }
 
     /// The ready pod that Patroni has labelled as the primary of a Citus group.
     fn primary_of_group(&self, group: u32) -> Option<&Pod> {
-        let cluster = self.pod.meta.labels.get(CLUSTER_LABEL)?;
         let is_primary = |pod: &&Pod| {
             let labels = &pod.meta.labels;
             pod.is_ready()
-                && labels.get(CLUSTER_LABEL) == Some(cluster)
-                && labels.get(GROUP_LABEL) == Some(&group.to_string())
+                && engines::citus_group(pod, self.pod) == Some(group)
                 && labels
                     .iter()
                     .any(|(key, value)| is_primary_label(key, value))
@@ -344,10 +336,8 @@ impl Server<'_> {
 
     fn reset(&self, user: &str) -> Option<Remedy> {
         let action = "unless clients have a newer password, set that of the pod";
-        let repairs = self.engine.clients.repairs;
-        if repairs.iter().any(|(name, _)| *name == RESET_PASSWORD) {
-            let program = command("{} {}", &[&RESET_PASSWORD, &user]);
-            return Some(Remedy::new(action, self.exec(&program)));
+        if let Some(repair) = self.engine.named_repair(RESET_PASSWORD, &[user]) {
+            return Some(Remedy::new(action, self.exec(&repair)));
         }
 
         let is_standalone = Observation::all(self.context.index.outputs(self.pod))
@@ -356,11 +346,13 @@ impl Server<'_> {
         if !is_standalone {
             return None;
         }
+        let words = [RESET_PASSWORD, user].map(str::to_owned);
+        let repair = self.engine.stopped_repair(&words)?.ok()?;
         let debug = self.context.plugin(Request::Debug {
             pod: self.member.pod.clone(),
             image: None,
             copy: false,
-            command: vec![RESET_PASSWORD.to_owned(), user.to_owned()],
+            command: repair.words(),
         });
         Some(Remedy::new(action, debug).remark("the member restarts, and keeps its data"))
     }
@@ -480,13 +472,13 @@ impl Server<'_> {
 
     fn cure(&self, trouble: Trouble<'_>) -> Option<Remedy> {
         let cure = (self.engine.clients.cure)(trouble)?;
-        Some(Remedy::new(cure.action, self.exec(&cure.program)))
+        Some(Remedy::new(cure.action, self.exec(&cure.repair)))
     }
 
-    fn exec(&self, program: &str) -> Command {
+    fn exec(&self, repair: &RepairCall) -> Command {
         let Meta {
             name, namespace, ..
         } = &self.pod.meta;
-        Command::from(Call::Line(stateful_exec(name, namespace, program)))
+        Command::from(Call::Line(repair.line(name, namespace)))
     }
 }

@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 
 use super::dead_routes::unrouted;
 use crate::analyze::facts::context::SetContext;
-use crate::analyze::findings::network::PROXIES;
 use crate::engine::clients::{Observation, Opening};
 use crate::engines;
 use crate::model::{
     Call, Change, Command, ContainerSpec, Finding, Pod, Remedy, Service, TemplateEdit,
+    is_mesh_proxy,
 };
-use crate::phrase::{kubectl, stateful_exec};
+use crate::phrase::kubectl;
 
 /// The default ports of the common poolers for PostgreSQL and MySQL.
 const POOLER_PORTS: [u16; 4] = [6033, 6432, 6446, 9999];
@@ -35,7 +35,7 @@ fn judge<'a>(context: &SetContext<'a>, engine: &str, pod: &'a Pod) -> Option<Fin
     let is_in_mesh = pod
         .container_states
         .iter()
-        .any(|container| PROXIES.contains(&container.name.as_str()));
+        .any(|container| is_mesh_proxy(container.name.as_str()));
     // Images initialise a database with a server that only they can reach.
     if local.is_empty() || is_in_mesh || !pod.is_ready() {
         return None;
@@ -92,16 +92,17 @@ fn open_to_clients(
     let name = &pod.meta.name;
     let namespace = &pod.meta.namespace;
     match opening {
-        Opening::AtOnce(program) => {
-            Some(Call::Line(stateful_exec(name, namespace, program)).into())
+        Opening::AtOnce(repair) => {
+            Some(Call::Line(repair.without_arguments().line(name, namespace)).into())
         }
-        Opening::AtRestart(program) => {
+        Opening::AtRestart(repair) => {
             // The clients have their downtime already.
             let restart = kubectl(
                 "stateful restart {} --allow downtime -n {}",
                 &[name, namespace],
             );
-            Some(Call::Line(stateful_exec(name, namespace, program).and(restart)).into())
+            let open = repair.without_arguments().line(name, namespace);
+            Some(Call::Line(open.and(restart)).into())
         }
         Opening::ByArgument { argument, images } => {
             let is_official =

@@ -7,7 +7,7 @@ use crate::analyze::facts::context::SetContext;
 use crate::engine::Engine;
 use crate::engines;
 use crate::model::{Call, Code, Command, Finding, Pod, Remedy, Request, Verb};
-use crate::phrase::{CommandLine, command, is_plain, stateful_exec};
+use crate::phrase::{CommandLine, command, is_plain};
 
 const KEEP_RUNNING: &str =
     "DO NOT restart the pod or edit its template: its newest data is only in memory";
@@ -71,9 +71,8 @@ fn keeps_server_running(option: &Remedy) -> bool {
 fn dump(engine: &Engine, pod: &Pod) -> Option<Command> {
     let method = engine.dump?;
     let namespace = &pod.meta.namespace;
-    // Without this setting, the server writes the dump to its own disk first.
-    let program = "redis-cli CONFIG SET repl-diskless-sync yes";
-    let diskless = stateful_exec(&pod.meta.name, namespace, program);
+    let diskless = engines::DUMP_WITHOUT_DISK.without_arguments();
+    let diskless = diskless.line(&pod.meta.name, namespace);
     let copy = method.line(&pod.name(), namespace);
     Some(Call::Line(diskless.and(copy)).into())
 }

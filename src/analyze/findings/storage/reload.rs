@@ -10,7 +10,7 @@ use crate::analyze::findings::cures::is_plain_path;
 use crate::model::{
     Call, Command, ContainerSpec, EphemeralKind, Resource, StorageClass, UpdateStrategy,
 };
-use crate::phrase::{command, kubectl, stateful_exec};
+use crate::phrase::{command, is_plain, kubectl, stateful_exec};
 
 /// The default of most charts. `remedies.yaml` names it.
 const SIZE: &str = "8Gi";
@@ -76,22 +76,20 @@ fn reload(
     {
         return None;
     }
-    // JSON does not escape the apostrophe that would end it in a shell.
-    let mut documents = manifest.into_iter().chain([patch]);
-    if documents.any(|document| document.to_string().contains('\'')) {
+    if !manifest.into_iter().chain([patch]).all(has_only_names) {
         return None;
     }
 
     // `set -C` keeps a second attempt from replacing the dump with that of an empty database.
     let file = command("{}.{}.sql", &[&pod, &namespace]);
-    let dump = format!(
-        "pg_dumpall | (set -C; umask 77; cat > {file}) && tail {file} | grep -q 'cluster dump \
-         complete'"
-    );
+    let dump = stateful_exec(&pod, &namespace, "pg_dumpall").followed_by(&format!(
+        "| (set -C; umask 77; cat > {file}) && tail {file} | grep -q 'cluster dump complete'"
+    ));
     let prepare = match manifest {
-        Some(manifest) => stateful_exec(&pod, &namespace, &format!("{dump} && echo '{manifest}'"))
+        Some(manifest) => dump
+            .followed_by(&format!("&& echo '{manifest}'"))
             .pipe(kubectl("create -f - -n {}", &[&namespace])),
-        None => stateful_exec(&pod, &namespace, &dump),
+        None => dump,
     };
     let name = &set.meta.name;
     let line = prepare
@@ -101,8 +99,21 @@ fn reload(
             "rollout status sts {} --timeout 10m -n {}",
             &[name, &namespace],
         ))
-        .and(stateful_exec(&pod, &namespace, &format!("psql < {file}")));
+        .and(stateful_exec(&pod, &namespace, "psql").followed_by(&format!("< {file}")));
     Some(Call::Line(line).into())
+}
+
+/// Whether each text in a document is a name or a path. JSON does not escape the apostrophe that
+/// would end it in a shell.
+fn has_only_names(document: &Value) -> bool {
+    match document {
+        Value::String(text) => text.is_empty() || is_plain(text) || is_plain_path(text),
+        Value::Array(items) => items.iter().all(has_only_names),
+        Value::Object(fields) => fields
+            .iter()
+            .all(|(key, field)| is_plain(key) && has_only_names(field)),
+        Value::Null | Value::Bool(_) | Value::Number(_) => true,
+    }
 }
 
 /// Replaces the emptyDir that has the data directory.

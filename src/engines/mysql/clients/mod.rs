@@ -1,21 +1,104 @@
 //! What the clients of MySQL and MariaDB find, and the cures.
 
-use crate::engine::clients::{Clients, Cure, Listener, Opening, RESET_PASSWORD, Trouble};
-use crate::phrase::command;
+use crate::engine::clients::{Clients, Cure, Listener, Opening, Trouble};
+use crate::engine::operation::Parameter::{Name, Number, OneOf, Optional};
+use crate::engine::repair::{RESET_PASSWORD, Repair};
+
+const CLIENT: &str = concat!(
+    include_str!("../../env_or_file.sh"),
+    include_str!("../client.sh")
+);
 
 const ACCOUNTS: &str = concat!(
-    include_str!("../../env_or_file.sh"),
-    include_str!("../client.sh"),
     include_str!("accounts.sh"),
     include_str!("../../accounts.sh")
 );
 
+const SESSION: &str = include_str!("session.sh");
+
 const RESET: &str = include_str!("reset-password.sh");
 
+const ALLOW_WRITES: Repair = Repair::new(
+    "allow-writes",
+    &[OneOf(&[
+        "read_only",
+        "transaction_read_only",
+        "tx_read_only",
+    ])],
+    &[CLIENT, SESSION, include_str!("allow-writes.sh")],
+);
+
+const BECOME_GROUP_PRIMARY: Repair = Repair::new(
+    "become-group-primary",
+    &[],
+    &[CLIENT, SESSION, include_str!("become-group-primary.sh")],
+);
+
+/// Each event as `SCHEMA.NAME`, or by its ID.
+pub(super) const ENABLE_EVENTS: Repair = Repair {
+    repeated: &[Name],
+    ..Repair::new(
+        "enable-events",
+        &[Name],
+        &[
+            CLIENT,
+            SESSION,
+            include_str!("../events.sh"),
+            include_str!("enable-events.sh"),
+        ],
+    )
+};
+
+pub(super) const END_SESSION: Repair = Repair::new(
+    "end-session",
+    &[Number],
+    &[CLIENT, SESSION, include_str!("end-session.sh")],
+);
+
+const PURGE_BINARY_LOGS: Repair = Repair::new(
+    "purge-binary-logs",
+    &[],
+    &[CLIENT, SESSION, include_str!("purge-binary-logs.sh")],
+);
+
+/// The UUID of a server, and the first and the last number of its transactions.
+pub(super) const RECORD_EMPTY_TRANSACTIONS: Repair = Repair::new(
+    "record-empty-transactions",
+    &[Name, Number, Number],
+    &[
+        CLIENT,
+        SESSION,
+        include_str!("record-empty-transactions.sh"),
+    ],
+);
+
+const SET_MAX_CONNECTIONS: Repair = Repair::new(
+    "set-max-connections",
+    &[Number],
+    &[CLIENT, SESSION, include_str!("set-max-connections.sh")],
+);
+
 pub(super) const CLIENTS: Clients = Clients {
-    probe: &[ACCOUNTS, include_str!("probe.sh")],
-    repairs: &[(RESET_PASSWORD, &[ACCOUNTS, RESET])],
-    reset_while_stopped: Some(&[ACCOUNTS, include_str!("private-server.sh"), RESET]),
+    probe: &[CLIENT, ACCOUNTS, include_str!("probe.sh")],
+    repairs: &[
+        ALLOW_WRITES,
+        BECOME_GROUP_PRIMARY,
+        ENABLE_EVENTS,
+        END_SESSION,
+        PURGE_BINARY_LOGS,
+        RECORD_EMPTY_TRANSACTIONS,
+        Repair::new(
+            RESET_PASSWORD,
+            &[Optional(&Name)],
+            &[CLIENT, ACCOUNTS, RESET],
+        ),
+        SET_MAX_CONNECTIONS,
+    ],
+    stopped_repairs: &[Repair::new(
+        RESET_PASSWORD,
+        &[Optional(&Name)],
+        &[CLIENT, ACCOUNTS, include_str!("private-server.sh"), RESET],
+    )],
     cure,
     listener: Some(Listener {
         default_port: 3306,
@@ -31,24 +114,25 @@ pub(super) const CLIENTS: Clients = Clients {
 
 fn cure(trouble: Trouble<'_>) -> Option<Cure> {
     match trouble {
-        Trouble::ReadOnly { setting, .. } => Some(Cure {
-            action: "unless that is intended, allow writes; correct its configuration, too",
-            program: command("mysql -e 'SET GLOBAL {} = OFF'", &[&setting]),
-        }),
-        Trouble::NoConnections { limit } => Some(Cure {
-            action: "for now, raise the limit; each connection needs memory",
-            program: format!(
-                "mysql -e 'SET GLOBAL max_connections = {}'",
-                limit.saturating_add(limit / 2)
-            ),
-        }),
-        Trouble::Lock { session } => Some(Cure {
-            action: "if it holds the lock, and may be rolled back, end that session",
-            program: format!("mysql -e 'KILL {session}'"),
-        }),
+        Trouble::ReadOnly { setting, .. } => Cure::new(
+            "unless that is intended, allow writes; correct its configuration, too",
+            ALLOW_WRITES,
+            &[setting],
+        ),
+        Trouble::NoConnections { limit } => Cure::new(
+            "for now, raise the limit; each connection needs memory",
+            SET_MAX_CONNECTIONS,
+            &[&limit.saturating_add(limit / 2).to_string()],
+        ),
+        Trouble::Lock { session } => Cure::new(
+            "if it holds the lock, and may be rolled back, end that session",
+            END_SESSION,
+            &[&session.to_string()],
+        ),
         Trouble::NoMemory { .. }
         | Trouble::NoPlaceForReplicas
         | Trouble::MissingDatabase { .. }
+        | Trouble::MovedWorker { .. }
         | Trouble::ProtectedMode
         | Trouble::SaveFailed
         | Trouble::RewriteFailed

@@ -4,12 +4,13 @@
 
 use super::Switchover;
 use super::steps::COMMAND_TIMEOUT;
+use crate::engine::operation::Parameter;
 use crate::engine::{MemberServer, Promotion};
-use crate::engines::mysql::enabling::Enabling;
+use crate::engines::mysql::clients::ENABLE_EVENTS;
 use crate::engines::mysql::operations;
 use crate::engines::mysql::server::{Event, Server};
 use crate::model::Namespace;
-use crate::phrase::{Text, few, stateful_exec, text};
+use crate::phrase::{Text, few, text};
 use crate::plan::{AppliedWhen, Operation, Step, Undo};
 
 /// Disables the events before the fence, and enables them on the new primary after the pause.
@@ -55,36 +56,27 @@ pub(super) fn disabled_notes(
     server: &Server,
 ) -> Vec<Text> {
     let pod = &primary.pod.name;
-    let mut enablings = Vec::new();
-    let mut others = Vec::new();
+    let mut arguments = Vec::new();
+    let mut legend = Vec::new();
     for event in server.events.iter().filter(|event| !event.is_enabled) {
-        match &event.enabling {
-            Some(enabling) => enablings.push(enabling),
-            None => others.push(&event.name),
+        if Parameter::Name.accepts(&event.name) && !event.name.ends_with("...") {
+            arguments.push(event.name.as_str());
+        } else if Parameter::Name.accepts(&event.id) {
+            arguments.push(event.id.as_str());
+            legend.push(format!("{} for {}", event.id, event.name));
         }
     }
+    let Ok(enable) = ENABLE_EVENTS.call(&arguments) else {
+        return Vec::new();
+    };
 
-    let mut notes = Vec::new();
-    if !enablings.is_empty() {
-        let mut statements = Enabling::statements(enablings);
-        // A scheduler that runs now may be off after the restart in an exchange of volumes.
-        if matches!(server.variable("event_scheduler"), Some("ON" | "OFF")) {
-            statements.push("SET GLOBAL event_scheduler=ON");
-        }
-        let program = format!("mysql -e '{}'", statements.join("; "));
-        let enable = stateful_exec(pod, namespace, &program);
-        notes.push(text!(
-            "scheduled events do NOT run on {pod}; leave out any that were disabled on purpose, \
-             and run {}",
-            enable
-        ));
-    }
-    if !others.is_empty() {
-        notes.push(text!(
-            "scheduled events do NOT run on {pod} without event_scheduler and `ALTER DEFINER = ... \
-             EVENT ... ENABLE`: {}",
-            few(&others)
-        ));
+    let mut notes = vec![text!(
+        "scheduled events do NOT run on {pod}; leave out any that were disabled on purpose, and \
+         run {}",
+        enable.line(pod, namespace)
+    )];
+    if !legend.is_empty() {
+        notes.push(text!("that command has {}", few(&legend)));
     }
     notes
 }

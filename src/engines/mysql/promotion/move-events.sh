@@ -4,7 +4,7 @@ action=$1 scheduler=$2
 shift 2
 
 ids=$(printf %s "$*" | tr ' ' ,)
-is_listed="FIND_IN_SET(LEFT(SHA2(CONCAT(HEX(EVENT_SCHEMA), '.', HEX(EVENT_NAME)), 256), 12), '$ids')"
+is_listed="FIND_IN_SET($event_id, '$ids')"
 case $action in
 suspend)
   changed=$(sql "SELECT COUNT(*) FROM information_schema.events WHERE STATUS = IF($is_listed, 'DISABLED', 'ENABLED');")

@@ -7,7 +7,7 @@ use super::operations::{
     RENAME_RELAY_LOGS,
 };
 use super::server::Server;
-use crate::engine::answer::one_line;
+use crate::engine::answer::identifier;
 use crate::engine::{DataPlace, HelperTask, ProbeAnswers, Recovery, Start, Survivor};
 use crate::model::{ContainerSpec, Objection, PodName, Workload};
 
@@ -65,7 +65,7 @@ impl Recovery for Galera {
         let number: u64 = server.status("wsrep_last_committed")?.parse().ok()?;
         Some(format!(
             "{}:{number}",
-            one_line(server.status("wsrep_cluster_state_uuid")?)
+            identifier(server.status("wsrep_cluster_state_uuid")?)
         ))
     }
 

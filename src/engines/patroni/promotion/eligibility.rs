@@ -1,9 +1,10 @@
 //! Objections to a new leader that Patroni would raise late, or not at all.
 
 use super::Switchover;
-use crate::engine::answer::{identifier, one_line};
+use crate::engine::answer::identifier;
 use crate::engines::patroni::rest::{ClusterMember, ClusterView};
-use crate::model::{Objection, PodName, Rule, SyncState, Topology};
+use crate::engines::postgres::clients::resume_replay_hint;
+use crate::model::{Namespace, Objection, PodName, Rule, SyncState, Topology};
 
 /// Lists all objections to the candidate.
 pub(super) fn objections(switchover: &Switchover<'_>, cluster: &ClusterView) -> Vec<Objection> {
@@ -18,6 +19,7 @@ pub(super) fn objections(switchover: &Switchover<'_>, cluster: &ClusterView) -> 
     objections.extend(check_replay_active(
         switchover.answers.topology,
         &switchover.request.candidate.name(),
+        &switchover.request.workload.meta.namespace,
     ));
     objections.extend(check_sync_standby(switchover, cluster));
     objections
@@ -45,7 +47,8 @@ fn check_not_paused(switchover: &Switchover<'_>, cluster: &ClusterView) -> Vec<O
 pub(super) fn check_none_scheduled(cluster: &ClusterView) -> Option<Objection> {
     cluster.scheduled_switchover.as_ref().map(|plan| {
         let text_or = |text: &Option<String>, missing: &str| {
-            text.as_deref().map_or_else(|| missing.to_owned(), one_line)
+            text.as_deref()
+                .map_or_else(|| missing.to_owned(), identifier)
         };
         let (to, at) = (
             text_or(&plan.to, "any member"),
@@ -101,7 +104,7 @@ fn check_all_streaming(switchover: &Switchover<'_>, cluster: &ClusterView) -> Ve
             let state = listed
                 .state
                 .as_deref()
-                .map_or_else(|| "in an unknown state".to_owned(), one_line);
+                .map_or_else(|| "in an unknown state".to_owned(), identifier);
             objections.push(
                 Rule::NotReady
                     .transient(format!("{name} is {state}"))
@@ -154,7 +157,11 @@ pub(super) fn check_promotable(
 }
 
 /// WAL replay is neither paused nor delayed on the candidate.
-pub(super) fn check_replay_active(topology: &Topology, pod: &PodName) -> Option<Objection> {
+pub(super) fn check_replay_active(
+    topology: &Topology,
+    pod: &PodName,
+    namespace: &Namespace,
+) -> Option<Objection> {
     if topology.is_delayed(pod) {
         let reason = format!("{pod} delays WAL replay (recovery_min_apply_delay)");
         return Some(
@@ -172,7 +179,7 @@ pub(super) fn check_replay_active(topology: &Topology, pod: &PodName) -> Option<
             Rule::Replicating
                 .permanent(reason)
                 .requirement(rule)
-                .fix(format!("run `SELECT pg_wal_replay_resume()` on {pod}"))
+                .fix(resume_replay_hint(pod.as_str(), namespace))
         })
 }
 

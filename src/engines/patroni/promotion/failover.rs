@@ -43,6 +43,7 @@ impl Failover<'_> {
         objections.extend(eligibility::check_replay_active(
             self.answers.topology,
             &self.request.candidate.name(),
+            &self.request.workload.meta.namespace,
         ));
         objections.extend(servers.check_most_advanced());
         objections.extend(servers.check_disconnected());

@@ -7,7 +7,7 @@
 use super::check::{PromotionCheck, slot_names};
 use super::steps::{self, REPLICATION_TIMEOUT};
 use super::{Failover, Switchover};
-use crate::engine::answer::one_line;
+use crate::engine::answer::identifier;
 use crate::engine::condition::Condition;
 use crate::engine::promotion::wait_until;
 use crate::engine::{MemberServer, Promotion};
@@ -85,7 +85,7 @@ fn check_position_kept(
     slot: &SlotRow,
 ) -> Option<Objection> {
     let to = &switchover.request.candidate.pod.name;
-    let name = one_line(&slot.slot_name);
+    let name = identifier(&slot.slot_name);
     let refuse = |reason: String, fix: &str| {
         Some(
             Rule::Subscribers

@@ -2,8 +2,9 @@
 
 use super::{Switchover, names};
 use crate::engine::replication::check_dns_name;
+use crate::engines::postgres::clients::resume_replay_hint;
 use crate::engines::postgres::server::Server;
-use crate::model::{Known, Objection, Rule};
+use crate::model::{Known, Namespace, Objection, Rule};
 use crate::phrase::{Text, bytes, text};
 
 /// Reads one setting of a server.
@@ -170,7 +171,8 @@ fn check_system_id_and_timeline(switchover: &Switchover<'_>) -> Vec<Objection> {
 /// The candidate streams, and replays what it receives.
 fn check_streaming(switchover: &Switchover<'_>) -> Vec<Objection> {
     let name = &switchover.request.candidate.pod.name;
-    let mut objections = check_replay_active(name, switchover.candidate);
+    let namespace = &switchover.request.workload.meta.namespace;
+    let mut objections = check_replay_active(name, namespace, switchover.candidate);
     let status = switchover
         .candidate
         .wal_receiver
@@ -210,14 +212,18 @@ fn check_streaming(switchover: &Switchover<'_>) -> Vec<Objection> {
 }
 
 /// The candidate replays WAL without pause or delay.
-pub(super) fn check_replay_active(name: &str, candidate: &Server) -> Vec<Objection> {
+pub(super) fn check_replay_active(
+    name: &str,
+    namespace: &Namespace,
+    candidate: &Server,
+) -> Vec<Objection> {
     let mut objections = Vec::new();
     if candidate.replay_paused != Some(false) {
         objections.push(
             Rule::Replicating
                 .permanent(format!("WAL replay is paused on {name}"))
                 .requirement("the candidate must replay all WAL first")
-                .fix(format!("run `SELECT pg_wal_replay_resume()` on {name}")),
+                .fix(resume_replay_hint(name, namespace)),
         );
     }
 

@@ -71,8 +71,11 @@ struct MeasuredLoss {
 
 impl Failover<'_> {
     pub(super) fn objections(&self) -> Vec<Objection> {
-        let mut objections =
-            eligibility::check_replay_active(self.candidate_name(), self.candidate);
+        let mut objections = eligibility::check_replay_active(
+            self.candidate_name(),
+            &self.request.workload.meta.namespace,
+            self.candidate,
+        );
         objections.extend(eligibility::check_major_version(
             self.candidate,
             self.siblings.len(),

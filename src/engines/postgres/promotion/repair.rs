@@ -78,7 +78,11 @@ pub(in crate::engines::postgres) fn repair(
         });
         repair
             .objections
-            .extend(upstreams.chain(check_replay_active(name, primary)));
+            .extend(upstreams.chain(check_replay_active(
+                name,
+                &request.workload.meta.namespace,
+                primary,
+            )));
 
         if let Verdict::Fails(Objection { reason: why, .. }) =
             has_most_wal(name, primary, &probed_pods)

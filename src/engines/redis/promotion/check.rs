@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::sentinel_switchover::FENCE_REPLICAS;
+use crate::engine::answer::identifier;
 use crate::engine::condition::Condition;
 use crate::engine::{MemberServer, ProbeAnswers};
 use crate::engines::redis::sentinel::MonitoredMaster;
@@ -356,7 +357,10 @@ fn reports_master(probed: &ProbedPod<'_>, monitored: &MonitoredMaster) -> Result
     if same {
         Ok(())
     } else {
-        Err(format!("reports {} as the master", monitored.master.host))
+        Err(format!(
+            "reports {} as the master",
+            identifier(&monitored.master.host)
+        ))
     }
 }
 
@@ -477,7 +481,7 @@ fn judge_replicates_from(
         (Some(upstream), Some(master_pod)) if !master_pod.is_host(&upstream.host) => {
             Verdict::not_yet(format!(
                 "{pod} replicates from {}, not from {master}",
-                upstream.host
+                identifier(&upstream.host)
             ))
         }
         (Some(upstream), Some(_)) if upstream.is_up && !upstream.is_syncing => Verdict::Passes,

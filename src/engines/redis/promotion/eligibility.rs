@@ -2,6 +2,7 @@
 
 use super::Switchover;
 use crate::engine::MemberServer;
+use crate::engine::answer::identifier;
 use crate::engines::redis::server::{ConnectedReplica, Server};
 use crate::engines::redis::topology::{ProbedPod, ProbedPods};
 use crate::model::{ContainerName, Known, Objection, Rule, Workload, mount_containing};
@@ -158,7 +159,7 @@ fn check_candidate_listed(switchover: &Switchover<'_>) -> Vec<Objection> {
                 "{from} does not report the replication offset of {to}"
             ))];
         }
-        Some(row) => format!("{from} lists {to} as {}", row.state),
+        Some(row) => format!("{from} lists {to} as {}", identifier(&row.state)),
         None => format!("{from} does not list {to} exactly once, under its own address"),
     };
     vec![Rule::Replicating.transient(reason).requirement(rule)]

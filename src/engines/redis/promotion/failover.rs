@@ -21,6 +21,7 @@ use super::failover_command::{
     test_save_role,
 };
 use super::{Failover, eligibility};
+use crate::engine::answer::identifier;
 use crate::engine::promotion::step;
 use crate::engine::replication::{check_dns_name, not_most_advanced};
 use crate::engine::{
@@ -75,6 +76,7 @@ impl Failover<'_> {
                 .as_ref()
                 .map(|upstream| upstream.host.as_str());
             if let Some(host) = upstream.filter(|host| !self.is_failed_primary(host)) {
+                let host = identifier(host);
                 let reason = format!(
                     "{} replicates from {host}, not from {}",
                     member.pod.name, self.failed_primary.pod

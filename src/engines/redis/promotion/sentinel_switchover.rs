@@ -12,6 +12,7 @@ use super::check::{
 use super::preconditions::test_logins;
 use super::sentinel_failover::SAVES_PASSWORDS;
 use super::{Switchover, eligibility};
+use crate::engine::answer::identifier;
 use crate::engine::operation::Definition;
 use crate::engine::promotion::step;
 use crate::engine::{MemberServer, Promotion, Redirect, SwitchoverDetails};
@@ -206,7 +207,10 @@ fn check_sentinels(switchover: &Switchover<'_>) -> Vec<Objection> {
             }
 
             if !from.is_some_and(|from| from.is_host(&monitored.master.host)) {
-                let reason = format!("{name} reports {} as the master", monitored.master.host);
+                let reason = format!(
+                    "{name} reports {} as the master",
+                    identifier(&monitored.master.host)
+                );
                 objections.push(
                     Rule::Manager
                         .transient(reason)

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::Debugger;
 use crate::cluster::ClusterError;
-use crate::execute::effects::helper::{self, OPERATION_ANNOTATION, copy_container, has_name_of};
+use crate::execute::effects::helper::{self, copy_container, has_name_of};
 use crate::execute::effects::migrate::{IDLE, Side, VOLUMES_DIR, WORK_DIR, security_contexts};
 use crate::execute::effects::{elements, pod_template, remove, statefulset};
 use crate::plan::{DebugStage, HelperPod, HelperVolumes, Operation};
@@ -46,8 +46,10 @@ impl Debugger<'_> {
             port: None,
         };
         let idle = IDLE.map(str::to_owned);
-        let mut pod = helper::build(cluster, plan, plan.original_run(), &helper, &idle).await?;
-        pod["metadata"]["annotations"][OPERATION_ANNOTATION] = json!(operation(stage));
+        let run = plan.original_run();
+        let mut pod =
+            helper::build_for_operation(cluster, plan, run, &helper, &idle, operation(stage))
+                .await?;
 
         let set = statefulset::read(cluster, &plan.workload).await?;
         let template = &set.json()["spec"]["template"];

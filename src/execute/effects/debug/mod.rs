@@ -11,7 +11,8 @@ use std::time::Duration;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use tokio::time::Instant;
 
-use super::helper::{self, OPERATION_ANNOTATION};
+use super::helper;
+use super::pod_template::OPERATION_ANNOTATION;
 use super::{elements, hold, ownership, statefulset};
 use crate::cluster::{Api, Cluster, ClusterError, Stored};
 use crate::execute::SendError;

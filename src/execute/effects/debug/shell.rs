@@ -150,7 +150,7 @@ impl Debugger<'_> {
         words: &[String],
     ) -> io::Result<Option<i32>> {
         let mut command = kubectl_exec(
-            terminal.ui,
+            terminal.ui.is_interactive(),
             terminal.connect,
             &self.plan.workload.namespace,
             &self.pod_name(),

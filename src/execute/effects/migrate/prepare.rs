@@ -9,9 +9,10 @@ use super::Migration;
 use super::pods::{Blueprint, Relabelling, Side, VOLUMES_DIR, WORK_DIR};
 use super::volumes::{COPIED_ANNOTATION, STATIC_ANNOTATION};
 use crate::cluster::{ClusterError, Pv, Stored};
+use crate::execute::effects::labels::PodLabeller;
 use crate::execute::effects::mover::stop_movers_script;
-use crate::execute::effects::pod_template::{self, Mesh, Origin};
-use crate::execute::effects::{StageProgress, labels, statefulset};
+use crate::execute::effects::pod_template::{self, Origin};
+use crate::execute::effects::{StageProgress, statefulset};
 use crate::model::{Answer, PodName, Probe, Script};
 use crate::phrase::{Quote, few, name_or_quote, text};
 use crate::plan::{RelocatedClaim, Stage};
@@ -122,10 +123,9 @@ impl Migration<'_> {
             relabelling,
         };
 
-        let of_mesh = blueprint.origin.mesh_switches(Mesh::Outside, "labels");
-        let labels = labels::of_pods(self.cluster, self.workload, self.run, of_mesh).await?;
+        let labeller = PodLabeller::read(self.cluster, self.workload, self.run).await?;
         let mut manifest = blueprint
-            .manifest(side, &labels)
+            .manifest(side, &labeller)
             .map_err(ClusterError::Malformed)?;
 
         // Only the API server can tell whether a `LimitRange` admits small requests.

@@ -6,11 +6,11 @@ use serde_json::{Map, Value, json};
 
 use super::nodes::toleration;
 use crate::analyze::POD_NAME_LABEL;
+use crate::execute::effects::labels::PodLabeller;
 use crate::execute::effects::pod_template::{
-    self, Mesh, Origin, SCHEDULING_FIELDS, security_context,
+    self, Origin, Purpose, SCHEDULING_FIELDS, security_context,
 };
 use crate::execute::effects::{elements, pick};
-use crate::model::Labels;
 use crate::plan::{Relocation, RunId};
 use crate::wire::parse_bytes;
 
@@ -104,7 +104,7 @@ pub(super) struct Blueprint<'a> {
 
 impl Blueprint<'_> {
     /// Makes the manifest of one of the two pods.
-    pub(super) fn manifest(&self, side: Side, labels: &Labels) -> Result<Value, String> {
+    pub(super) fn manifest(&self, side: Side, labeller: &PodLabeller) -> Result<Value, String> {
         let relocation = self.relocation;
         let template = self.origin.template();
         let database = pod_template::container(template, relocation.container.as_str())?;
@@ -140,7 +140,7 @@ impl Blueprint<'_> {
         spec["enableServiceLinks"] = json!(false);
         spec["terminationGracePeriodSeconds"] = json!(1);
         let name = side.pod(relocation);
-        Ok(self.origin.pod(&name, spec, labels, Mesh::Outside))
+        Ok(self.origin.pod(&name, spec, Purpose::Copy, labeller))
     }
 
     /// The requests and limits of the database container, which its namespace has admitted.

@@ -60,7 +60,7 @@ fn build_for_pod(
         run,
         relabelling,
     }
-    .manifest(side, &Labels::new())
+    .manifest(side, &PodLabeller::default())
     .expect("a pod")
 }
 

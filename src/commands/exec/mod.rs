@@ -1,6 +1,8 @@
 //! `exec`: the engine's own client in a member. kubectl provides the terminal: raw mode, resizing,
 //! signals and the exit code.
 
+mod repair;
+
 use std::io;
 use std::process::Command;
 
@@ -12,9 +14,11 @@ use crate::analyze::DEFAULT_MAX_LAG_BYTES;
 use crate::cluster::Cluster;
 use crate::execute::kubectl_exec;
 use crate::failure::{Failure, FailureKind};
+use crate::model::PodName;
 use crate::phrase::{kubectl, stateful_exec, text};
+use crate::planner::Situation;
 use crate::planner::debug::crash;
-use crate::planner::session::{self, Session};
+use crate::planner::session;
 
 /// Arguments of `exec`.
 #[derive(Clone, Debug, clap::Args)]
@@ -31,8 +35,8 @@ pub struct Args {
     /// The database, for its primary; or one of its pods
     #[arg(value_name = "NAME|POD", required = true, num_args = 1..=2)]
     names: Vec<String>,
-    /// Program to run instead of the client, flags for the client, or a repair: reset-password
-    /// USER, refresh-collation
+    /// Program to run instead of the client, flags for the client, or a repair that a finding
+    /// prints: reset-password USER, end-session ID
     #[arg(value_name = "COMMAND", last = true)]
     command: Vec<String>,
     /// Use the replica with the least lag
@@ -85,11 +89,18 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
                 .hint(text!("open a shell on its volumes: {}", debug)),
         );
     }
-    let Session {
-        role,
-        container,
-        argv: remote,
-    } = session::open(&situation, &pod, &args.command).ok_or_else(|| {
+    let role = situation.topology.role_word(&pod).unwrap_or("role unknown");
+    let heading = format!(
+        "{pod} ({role}) in namespace {namespace}, {}",
+        cluster.display()
+    );
+    if let Some(call) = session::repair(&situation, &args.command) {
+        let call = call.map_err(|why| Failure::new(FailureKind::Usage, why))?;
+        context.ui.status(&heading);
+        return repair::run(context, cluster, &situation, &pod, &call).await;
+    }
+
+    let program = session::program(&situation, &pod, &args.command).ok_or_else(|| {
         Failure::new(
             FailureKind::Usage,
             format!("no interactive client is known for {}", situation.display()),
@@ -99,18 +110,32 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
             stateful_exec(&pod, namespace, "COMMAND")
         ))
     })?;
-    let role = role.as_deref().unwrap_or("role unknown");
-    context.ui.status(&format!(
-        "{pod} ({role}) in namespace {namespace}, {}",
-        cluster.display()
-    ));
+    context.ui.status(&heading);
+    Err(hand_over(context, &situation, &pod, &program))
+}
 
-    let mut command = kubectl_exec(&context.ui, &context.connect, namespace, &pod, &container);
-    let error = replace_process(command.args(remote));
-    Err(Failure::new(
+/// Replaces this process with a session in a member. It returns only if that fails.
+fn hand_over(
+    context: &Context,
+    situation: &Situation<'_>,
+    pod: &PodName,
+    argv: &[String],
+) -> Failure {
+    let mut command = kubectl_exec(
+        context.ui.is_interactive(),
+        &context.connect,
+        situation.namespace(),
+        pod,
+        &session::container(situation, pod),
+    );
+    not_started(&replace_process(command.args(argv)))
+}
+
+fn not_started(error: &io::Error) -> Failure {
+    Failure::new(
         FailureKind::Unexpected,
         format!("cannot start kubectl: {error}"),
-    ))
+    )
 }
 
 #[cfg(unix)]
