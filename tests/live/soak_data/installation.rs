@@ -372,6 +372,10 @@ impl<'w> Installation<'w> {
         self.run_stranger_on(&claim);
         self.client().end();
         let mut result = self.type_once(&format!("adopt {set}-0 --from pvc/{claim}"), None);
+        if result.code == 5 {
+            // The rebuild of a replica is a run of its own, and may be open.
+            self.type_once(&format!("undo {set}"), None);
+        }
         if matches!(result.code, 0 | 5) {
             result = self.type_once(&format!("undo {set}"), None);
         }
