@@ -75,7 +75,7 @@ fn binary_logs_fill_the_volume_of_mariadb() {
         .ok();
 
     let report = namespace.until("db", "a purge", |report| {
-        report.to_string().contains("PURGE")
+        report.to_string().contains("purge-binary-logs")
     });
     let purge = &finding(&report, "volume-full")["options"][1]["command"];
     let logs = query("show binary logs").lines().count();

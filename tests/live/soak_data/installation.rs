@@ -84,12 +84,13 @@ impl<'w> Installation<'w> {
         let primary = report["head"]["primaries"]["value"][0].as_str();
         let primary = primary.unwrap_or(&members[0]);
         let replicas: Vec<&String> = members.iter().filter(|pod| *pod != primary).collect();
-        let member = match job.task {
-            Task::Promote | Task::Rebuild if !replicas.is_empty() => {
-                replicas[job.member % replicas.len()]
-            }
-            Task::Scale | Task::ScaleAndDelete => &members[members.len() - 1],
-            _ => &members[job.member % members.len()],
+        let needs_replica = matches!(job.task, Task::Promote | Task::Rebuild);
+        let member = if needs_replica && !replicas.is_empty() {
+            replicas[job.member % replicas.len()]
+        } else if matches!(job.task, Task::Scale | Task::ScaleAndDelete) {
+            &members[members.len() - 1]
+        } else {
+            &members[job.member % members.len()]
         };
 
         let can_fail_over = !replicas.is_empty()
