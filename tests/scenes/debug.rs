@@ -325,11 +325,16 @@ fn an_only_member_that_rejects_the_login_gets_its_password_without_an_override()
         });
         let condition = json!({"type": "Ready", "status": ready});
         scene.patch(POD, json!({"status": {"conditions": [condition]}}));
-        let debug = "debug db-0 --engine postgres --container main --yes --";
+        let debug =
+            "kubectl-stateful debug db-0 --engine postgres --container main --yes -n shop --";
 
-        run(&scene, &format!("{debug} refresh-collation")).expect_exit(2);
+        scene
+            .shell(&format!("{debug} refresh-collation"))
+            .expect_exit(2);
         assert_eq!(scene.changes(), [""; 0]);
-        run(&scene, &format!("{debug} reset-password")).expect_exit(0);
+        scene
+            .shell(&format!("{debug} reset-password"))
+            .expect_exit(0);
         assert!(scene.shell("cat calls").contains("pg_ctl"));
     }
 }
