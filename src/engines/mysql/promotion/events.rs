@@ -74,7 +74,8 @@ pub(super) fn disabled_notes(
         "scheduled events do NOT run on {pod}; leave out any that were disabled on purpose, and \
          run {}",
         enable.line(pod, namespace)
-    )];
+    )
+    .essential()];
     if !legend.is_empty() {
         notes.push(text!("that command has {}", few(&legend)));
     }
