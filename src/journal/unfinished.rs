@@ -73,7 +73,11 @@ impl Journals<'_> {
             .find(|set| set.meta.uid == stored.workload.uid);
         // An eviction that was refused has paused nothing.
         let is_refused = run.unconfirmed_eviction().is_some() && !in_effect.has_stopped_member();
-        let write_pause = super::write_pause(in_effect, stored.location).filter(|_| !is_refused);
+        let write_pause = if is_refused {
+            None
+        } else {
+            super::write_pause(in_effect, stored.location)
+        };
         let other_version = run.plan.former_build().map(|commit| Ending::Older {
             commit: commit.to_owned(),
             awaited_claim: in_effect.awaited_claim().map(Into::into),

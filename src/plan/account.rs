@@ -1,7 +1,7 @@
 //! The account of the data: what the effects of a plan do to the places in which members have it.
 //!
 //! The line `data` of every screen comes from here, and so do the objections to a loss beside the
-//! PVCs. What only an engine knows enters as the plan's [`Summary`], and as overridden rules.
+//! PVCs. An engine's own facts enter as the plan's [`Summary`], and as overridden rules.
 
 use itertools::Itertools;
 

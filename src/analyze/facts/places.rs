@@ -328,7 +328,10 @@ impl Surveyed<'_> {
     fn copies(&self, claims: Claims) -> Vec<PodName> {
         let topology = self.topology;
         let resyncs = self.engine.copies.resync_empty_replica && !topology.is_peer_cluster();
-        let Some(member) = self.member().filter(|_| resyncs && claims != Claims::InUse) else {
+        if !resyncs || claims == Claims::InUse {
+            return Vec::new();
+        }
+        let Some(member) = self.member() else {
             return Vec::new();
         };
         match member.role.value() {

@@ -33,7 +33,10 @@ pub(crate) fn judge(
     let is_new = situation
         .pod(member)
         .is_some_and(|pod| pod.meta.uid != *earlier_pod);
-    let Some(files) = on_claims(situation, member).filter(|_| is_new) else {
+    if !is_new {
+        return Verdict::Passes;
+    }
+    let Some(files) = on_claims(situation, member) else {
         return Verdict::Passes;
     };
     let left = total(&files);

@@ -35,9 +35,12 @@ impl InEffect<'_> {
     pub fn omit_replaced_replicas(&self, undo: &mut Plan) {
         for phase in &mut undo.phases {
             phase.steps.retain(|step| {
+                if !only_asks_members(&step.effect) {
+                    return true;
+                }
                 let member = step.effect.members().pop();
                 let replaced = member.filter(|member| self.is_replaced_replica(member));
-                let Some(member) = replaced.filter(|_| only_asks_members(&step.effect)) else {
+                let Some(member) = replaced else {
                     return true;
                 };
                 undo.caveats.push(format!(

@@ -251,7 +251,7 @@ impl<'a> Planning<'a> {
     }
 
     /// A PVC may end with its user: by `whenScaled: Delete`, as an ephemeral volume, or through an
-    /// operator. So nobody is told to stop that user before the PV outlasts its PVC.
+    /// operator. So the fix retains the PV before it stops that user.
     fn in_use(&self, users: &[String]) -> Objection {
         let reason = format!("{} is used by {}", self.request.source, few(users));
         let stop = "scale its Deployment or StatefulSet to 0, and wait until the pod is deleted";

@@ -110,8 +110,11 @@ fn has_its_data(situation: &Situation<'_>, name: &PodName) -> Option<Check> {
     // Another image may upgrade the data, which gives it another identifier.
     let next = situation.server_template(name)?;
     let has_image = |own: &ContainerSpec| own.name == next.name && own.image == next.image;
-    let system_id = member.system_id.clone();
-    let system_id = system_id.filter(|_| pod.containers.iter().any(has_image));
+    let system_id = if pod.containers.iter().any(has_image) {
+        member.system_id.clone()
+    } else {
+        None
+    };
     Some(Check::Member(
         name.clone(),
         MemberIs::WithItsData { system_id },
