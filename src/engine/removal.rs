@@ -164,6 +164,8 @@ pub struct Removal {
     pub removed_when: Vec<Check>,
     /// Additional checks once its pod exists again, if the removal is undone.
     pub rejoined_when: Vec<Check>,
+    /// If set, why its template may not make it join again. The removal then has no undo.
+    pub rejoin_risk: Option<String>,
     /// Steps after its pod is deleted.
     pub after: Vec<Step>,
     /// The amount of data that moves to the remaining members, in bytes; `None` if none does.

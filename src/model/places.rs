@@ -75,6 +75,9 @@ pub enum PlaceKind {
     Container,
     /// A table whose rows are only in the memory of its server.
     MemoryTable,
+    /// A user or a setting that is only in the memory of its server. A run that waits for the
+    /// member gives it back.
+    Unsaved,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -100,6 +103,7 @@ impl DataPlace {
             PlaceKind::ImageVolume => "image volume",
             PlaceKind::Container => "container",
             PlaceKind::MemoryTable => "MEMORY table",
+            PlaceKind::Unsaved => "unsaved",
         };
         format!("{kind} {}", self.name)
     }

@@ -169,7 +169,7 @@ rules! {
     Diverged allow DataLoss: "a member that may have unreplicated transactions cannot be removed";
     Errant allow Consistency: "no replica may have transactions that the primary does not have";
     Filters allow Consistency: "the new primary and its replicas must have all data";
-    Subscribers allow DataLoss: "the consumers of replication slots must keep their position";
+    Subscribers allow DataLoss: "the consumers of a log must keep their position";
     MissingTables allow DataLoss: "the new primary must have all databases and tables";
     Unlogged allow DataLoss: "all tables must be replicated";
     Durability allow DataLoss: "the new primary must keep data as well as the old one";

@@ -122,6 +122,12 @@ impl Snapshot {
             .find(|volume| !volume.is_accessible_from(node))
     }
 
+    /// What was seen of the files of a pod.
+    pub fn survey_of(&self, pod: &Pod) -> Option<&Survey> {
+        let mut surveys = self.surveys.iter();
+        surveys.find(|survey| survey.pod_uid == pod.meta.uid)
+    }
+
     /// A PVC in the namespace of a StatefulSet.
     pub fn claim_named(&self, set: &Workload, name: &str) -> Option<&Claim> {
         let mut claims = self.claims.iter();

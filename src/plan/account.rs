@@ -6,8 +6,8 @@
 use itertools::Itertools;
 
 use super::{
-    AdoptionStage, DebugStage, Effect, Goal, NextNode, Plan, RecreateStage, ResizeEffect, Stage,
-    Summary, VolumeChoice,
+    AdoptionStage, DebugStage, Effect, Goal, NextNode, Plan, RecreateStage, ResizeEffect, Returns,
+    Stage, Summary, VolumeChoice,
 };
 use crate::model::{
     Accepted, Allow, DataPlace, Objection, PlaceContent, PlaceKind, PodName, Rule,
@@ -212,6 +212,11 @@ impl Account {
         let members = self.lost.iter().map(|place| &place.member).unique();
         let objection = |member: &PodName| {
             let own = self.lost.iter().filter(|place| place.member == *member);
+            let cure = if own.clone().all(|place| place.kind == PlaceKind::Unsaved) {
+                "put these values into the template; if one is not needed, list its name"
+            } else {
+                "move that data to a PVC; if it is not needed, list its name or mount path"
+            };
             let places = own.map(|place| format!("{}{}", place.title(), amount(place)));
             let reason = format!(
                 "{member} would lose what is not on a PVC: {}",
@@ -221,8 +226,7 @@ impl Account {
                 .permanent(reason)
                 .about(member.clone())
                 .fix(format!(
-                    "move that data to a PVC; if it is not needed, list its name or mount path \
-                     in the annotation {SCRATCH_ANNOTATION} of the StatefulSet"
+                    "{cure} in the annotation {SCRATCH_ANNOTATION} of the StatefulSet"
                 ))
         };
         members.map(objection).collect()
@@ -293,15 +297,21 @@ fn ends_pod(plan: &Plan, fates: &[Fate<'_>], member: &PodName) -> bool {
     if fates.contains(&Fate::Refills(name)) || fates.contains(&Fate::Deletes) {
         return false;
     }
-    let stops_all = fates.contains(&Fate::Removes { remaining: 0 }) && plan.others.is_empty();
-    stops_all || fates.contains(&Fate::EndsPod(name)) || fates.contains(&Fate::Rebinds(name))
+    stops_all(plan, fates)
+        || fates.contains(&Fate::EndsPod(name))
+        || fates.contains(&Fate::Rebinds(name))
+}
+
+fn stops_all(plan: &Plan, fates: &[Fate<'_>]) -> bool {
+    fates.contains(&Fate::Removes { remaining: 0 }) && plan.others.is_empty()
 }
 
 fn ends(plan: &Plan, fates: &[Fate<'_>], place: &DataPlace) -> bool {
-    let moves = plan.stopped.as_ref().is_some_and(|stopped| {
-        stopped.name == place.member && stopped.next_node == NextNode::Other
-    });
-    let may_leave_node = match place.kind {
+    let stopped = plan.stopped.as_ref().filter(|one| one.name == place.member);
+    let moves = stopped.is_some_and(|stopped| stopped.next_node == NextNode::Other);
+    let stays_down = stopped.is_some_and(|stopped| stopped.returns == Returns::Later);
+    let is_left_behind = match place.kind {
+        PlaceKind::Unsaved => stops_all(plan, fates) || (stays_down && place.copies.is_empty()),
         PlaceKind::PinnedHostPath => moves || fates.contains(&Fate::Rebinds(place.member.as_str())),
         PlaceKind::HostPath
         | PlaceKind::EmptyDir
@@ -310,7 +320,7 @@ fn ends(plan: &Plan, fates: &[Fate<'_>], place: &DataPlace) -> bool {
         | PlaceKind::Container
         | PlaceKind::MemoryTable => true,
     };
-    may_leave_node && ends_pod(plan, fates, &place.member)
+    is_left_behind && ends_pod(plan, fates, &place.member)
 }
 
 fn volumes(plan: &Plan, fates: &[Fate<'_>]) -> Volumes {
@@ -382,6 +392,7 @@ fn reverted(undo: &Plan, fates: &[Fate<'_>]) -> String {
 fn amount(place: &DataPlace) -> String {
     match place.content {
         PlaceContent::Data { bytes: Some(size) } => format!(" ({})", bytes(size)),
+        PlaceContent::Data { bytes: None } if place.kind == PlaceKind::Unsaved => String::new(),
         PlaceContent::Data { bytes: None } => " (size unknown)".to_owned(),
         PlaceContent::Unreadable => " (could not be read)".to_owned(),
         PlaceContent::Unchecked => String::new(),
@@ -417,7 +428,7 @@ fn risk_to_data(rule: Rule) -> Option<&'static str> {
         Rule::Restored => "all writes since the copy are LOST",
         Rule::Unlogged => "the rows of all unlogged tables are LOST",
         Rule::MissingTables => "clients LOSE the tables that the candidate lacks",
-        Rule::Subscribers => "consumers of replication slots may MISS changes",
+        Rule::Subscribers => "consumers of the log may MISS changes",
         Rule::Errant => "members may DIFFER by errant transactions",
         Rule::Filters => "writes that replication filters have skipped may be LOST",
         Rule::Diverged | Rule::Unreachable => "writes that only one member has may be LOST",

@@ -180,11 +180,10 @@ impl<'a> Situation<'a> {
     fn places(&self) -> Vec<DataPlace> {
         let mut places = Vec::new();
         for row in &self.database.rows {
-            let mut surveys = self.snapshot.surveys.iter();
             let Some(pod) = self.pod(&row.pod) else {
                 continue;
             };
-            let Some(survey) = surveys.find(|survey| survey.pod_uid == pod.meta.uid) else {
+            let Some(survey) = self.snapshot.survey_of(pod) else {
                 continue;
             };
             let set = self.set_of(row.pod.as_str());

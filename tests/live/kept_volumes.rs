@@ -111,6 +111,32 @@ fn mariadb_keeps_its_tables_and_the_name_of_its_primary_for_root() {
 }
 
 #[test]
+fn a_missing_table_is_found_among_thousands() {
+    let namespace = Namespace::new("maria-many");
+    namespace.start(&workload("mariadb"), "maria", 3);
+    let script = "{ echo 'CREATE DATABASE many;'; for n in $(seq 2001); do \
+                  echo \"CREATE VIEW many.v$n AS SELECT 1;\"; done; } | \
+                  MYSQL_PWD=not-a-secret mysql -u root";
+    namespace.exec("maria-0", &["sh", "-c", script]).ok();
+    let promote = |code| {
+        eventually("that exit code", || {
+            let result = namespace.try_job("promote maria --to 1 --dry-run");
+            let screen = result.combined();
+            if result.code == code {
+                Ok(screen)
+            } else {
+                Err(screen)
+            }
+        })
+    };
+    promote(0);
+    let import = "SET sql_log_bin = 0; CREATE TABLE many.imported (n int)";
+    sql(&namespace, "maria-0", import);
+    let refused = promote(4);
+    assert!(refused.contains("many:2002-tables"), "{refused}");
+}
+
+#[test]
 fn the_only_copy_of_redis_is_not_erased_by_a_resync() {
     let db = Database::start(REDIS, "only-copy");
     let namespace = &db.namespace;
@@ -206,6 +232,73 @@ fn saved_settings_of_redis_outlast_a_failed_rollout() {
     let corrected = roll_out(&image);
     assert_eq!(corrected.code, 0, "{corrected:?}");
     assert!(redis_cli(&namespace, "queue-0", "ACL USERS").contains("app"));
+}
+
+#[test]
+fn the_users_of_an_only_redis_outlast_a_failed_debug_and_stop_a_drain() {
+    let namespace = Namespace::new("queue-users");
+    let start = "command: [sh, -c, 'test ! -e /data/broken && exec docker-entrypoint.sh \
+                 --requirepass $QUEUE_PW']";
+    let changes = [
+        ("IfNotPresent", "Never"),
+        ("args: [--requirepass, $(QUEUE_PW)]", start),
+    ];
+    namespace.start(&edited(&workload("redis-bundled"), &changes), "queue", 1);
+    let node = namespace.field("pod/queue-0", "{.spec.nodeName}");
+    let stops = [
+        format!("drain {node} --dry-run"),
+        "scale-down queue --replicas 0 --to-zero --dry-run".to_owned(),
+    ];
+    for line in &stops {
+        namespace.job(line);
+    }
+
+    redis_cli(&namespace, "queue-0", "ACL SETUSER app on nopass +ping");
+    for line in &stops {
+        let refused = namespace.try_job(line);
+        assert_eq!(refused.code, 4, "{refused:?}");
+        assert!(refused.combined().contains("unsaved"), "{refused:?}");
+    }
+    proves("no run leaves a member down whose users are only in its memory");
+
+    let debug = |command| {
+        let words = [
+            "debug",
+            "queue-0",
+            "--yes",
+            "--no-copy",
+            "--allow",
+            "downtime",
+            "--",
+        ];
+        namespace.stateful(&[&words[..], &[command, "/data/broken"]].concat())
+    };
+    let failed = debug("touch");
+    assert_eq!(failed.code, 5, "{failed:?}");
+    let repaired = debug("rm");
+    assert_eq!(repaired.code, 0, "{repaired:?}");
+    assert!(redis_cli(&namespace, "queue-0", "ACL USERS").contains("app"));
+}
+
+#[test]
+fn an_undo_starts_no_replica_that_was_attached_by_a_command() {
+    let namespace = Namespace::new("attached");
+    let changes = [("\"$HOSTNAME\" != redis-0", "\"$HOSTNAME\" = redis-1")];
+    namespace.start(&edited(&workload("redis"), &changes), "redis", 3);
+    redis_cli(&namespace, "redis-2", "REPLICAOF redis-0.redis 6379");
+    let is_replica = || {
+        let info = redis_cli(&namespace, "redis-2", "INFO replication");
+        let is_up = info.contains("master_link_status:up");
+        is_up.then_some(()).ok_or(info)
+    };
+    eventually("a replica", is_replica);
+
+    let removed = namespace.job("scale-down redis --replicas 2");
+    namespace.refuses(&["undo", "redis"], &["got its master by REPLICAOF"]);
+    assert_eq!(namespace.replicas("redis"), 2);
+    let scale_up = namespace.printed(&removed.combined(), "scale-up");
+    namespace.job(&scale_up.expect("a way to add it again"));
+    eventually("a replica again", is_replica);
 }
 
 #[test]

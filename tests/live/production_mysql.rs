@@ -154,7 +154,9 @@ fn without_gtids_a_consumer_is_named_and_a_drifted_replica_is_not_called_lossles
         "Binlog Dump",
     );
     let address = namespace.field("pod/client", "{.status.podIP}");
-    let shown = namespace.try_job("promote my --to 1 --dry-run").combined();
+    let refused = namespace.try_job("promote my --to 1 --dry-run");
+    assert_eq!(refused.code, 4, "{refused:?}");
+    let shown = refused.combined();
     assert!(
         shown.contains("debezium") || shown.contains(&address),
         "{shown}"

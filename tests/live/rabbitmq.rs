@@ -119,6 +119,58 @@ pub(crate) fn rabbitmq_nodes_are_migrated_drained_and_added_again() {
     nodes_are_down(&namespace);
 }
 
+#[test]
+fn a_node_that_was_joined_by_hand_keeps_its_cluster_and_its_retained_messages() {
+    let namespace = Namespace::new("mq-by-hand");
+    let manifest = workload("rabbitmq")
+        .replace("cluster_formation.", "# cluster_formation.")
+        .replace("replicas: 3", "replicas: 2");
+    namespace.start(&manifest, "mq", 2);
+    let join = "rabbitmqctl stop_app && rabbitmqctl join_cluster rabbit@mq-0.mq && \
+                rabbitmqctl start_app && rabbitmq-plugins enable rabbitmq_mqtt";
+    in_pod(&namespace, "mq-1", &["sh", "-c", join]);
+    let has_both = || {
+        let status = in_pod(&namespace, "mq-0", &["rabbitmqctl", "eval", "nodes()."]);
+        assert!(status.contains("mq-1.mq"), "{status}");
+        let both = |report: &Value| report["head"]["cluster"] == "2 of 2 nodes running";
+        namespace.until("mq", "two nodes in one cluster", both);
+    };
+    has_both();
+
+    // CONNECT of MQTT 3.1.1, then PUBLISH with the flag RETAIN. An empty one deletes the message.
+    let retain = |publish: &str| {
+        let script = format!(
+            "exec 3<>/dev/tcp/127.0.0.1/1883; \
+             printf '\\x10\\x0d\\0\\x04MQTT\\x04\\x02\\0\\x3c\\0\\x01c' >&3; head -c 4 <&3 >/dev/null; \
+             printf '{publish}' >&3; sleep 1"
+        );
+        in_pod(&namespace, "mq-1", &["bash", "-c", &script]);
+    };
+    let down = ["scale-down", "mq", "--by", "1", "--allow", "redundancy"];
+    retain("\\x31\\x04\\0\\x01tv");
+    namespace.refuses(&down, &["mq-1 has retained MQTT messages"]);
+    retain("\\x31\\x03\\0\\x01t");
+
+    let allowed = [&down[..], &["--yes"]].concat();
+    let mut change = Running::begin(&namespace, &allowed);
+    assert!(change.prints("(rabbitmq-upgrade drain): done"));
+    eventually("a node that is leaving", || {
+        let result = namespace.exec("mq-1", &["rabbitmq-diagnostics", "-q", "check_running"]);
+        (result.code != 0).then_some(()).ok_or(result.stdout)
+    });
+    change.signal("-INT");
+    let _ = change.end();
+    assert_eq!(namespace.replicas("mq"), 2);
+    let undone = namespace.changes(&["undo", "mq", "--yes"]);
+    assert!(undone.combined().contains("rejoins"), "{undone:?}");
+    has_both();
+    proves("a node that was reset joins its cluster again");
+
+    namespace.changes(&allowed);
+    namespace.refuses(&["undo", "mq"], &["no peer discovery is configured"]);
+    proves("no undo starts a node that would found a cluster");
+}
+
 fn a_node_is_removed_and_added_again(namespace: &Namespace) {
     let promote = ["promote", "mq", "--to", "1"];
     namespace.refuses(&promote, &["has no primary", "none is needed"]);

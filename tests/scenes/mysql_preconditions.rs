@@ -53,11 +53,16 @@ fn only_outside_consumers_are_named_and_those_without_gtids_lose_their_position(
         "backup\t192.0.2.1:3\tBinlog Dump GTID\n",
         "debezium\t192.0.2.2:4\tBinlog Dump\n",
     ));
-    for shown in [
-        switchover.run(&PROMOTE),
-        switchover.run(&RESTART),
-        exchange.run(&PROMOTE),
+    for (scene, command) in [
+        (&switchover, &PROMOTE[..]),
+        (&switchover, &RESTART[..]),
+        (&exchange, &PROMOTE[..]),
     ] {
+        let refused = scene.run(command).expect_exit(4);
+        assert!(refused.contains("debezium@192.0.2.2"), "{refused:?}");
+        assert!(!refused.contains("backup@"), "{refused:?}");
+
+        let shown = scene.run(&[command, &["--allow", "data-loss"]].concat());
         assert!(
             shown.contains("LOSE their position: debezium@"),
             "{shown:?}"

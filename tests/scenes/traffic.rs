@@ -252,7 +252,7 @@ fn the_pools_of_a_fallback_come_and_go() {
 fn mysql_with_consumer(call: &Call, is_connected: bool) -> Option<Answer> {
     let text = recorded(&format!("mysql/9.7.4/healthy-{}.txt", call.pod));
     if call.ordinal() == 0 && is_connected {
-        let consumer = "readers\nuser\thost\tcommand\nbackup\t192.0.2.1:3\tBinlog Dump\n";
+        let consumer = "readers\nuser\thost\tcommand\nbackup\t192.0.2.1:3\tBinlog Dump GTID\n";
         return prints(format!("kubectl_stateful\n{consumer}{text}"));
     }
     prints(text)
@@ -272,7 +272,7 @@ fn a_risk_that_has_ended_needs_no_second_answer_but_a_new_one_does() {
     let running = confirm_later(&scene, "promote db --to 1", |call, moment| {
         mysql_with_consumer(call, moment == Moment::After)
     });
-    running.wait_for_text("binary log consumers LOSE their position");
+    running.wait_for_text("binary log consumers must reconnect");
     assert!(started_plan(&scene, &running).is_err());
 }
 

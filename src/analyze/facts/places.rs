@@ -11,9 +11,9 @@ use super::ephemeral::{EMPTY_VOLUME_BYTES, MEASURED_SECONDS};
 use super::leadership::is_receiving;
 use crate::engine::Engine;
 use crate::model::{
-    ContainerName, ContainerSpec, DataPlace, EntryKind, EphemeralKind, EphemeralVolume, Files,
-    FilesKind, Known, Member, PlaceContent, PlaceKind, Pod, PodName, Role, SCRATCH_ANNOTATION,
-    Snapshot, Survey, Topology, Workload, mount_containing,
+    Applies, ContainerName, ContainerSpec, DataPlace, EntryKind, EphemeralKind, EphemeralVolume,
+    Files, FilesKind, Known, Member, Place, PlaceContent, PlaceKind, Pod, PodName, Role,
+    SCRATCH_ANNOTATION, Snapshot, Survey, Topology, Workload, mount_containing,
 };
 use crate::phrase::name_or_quote;
 
@@ -125,7 +125,34 @@ impl Surveyed<'_> {
             content,
             copies: copies.clone(),
         };
-        found.into_iter().map(place).collect()
+        let mut places: Vec<DataPlace> = found.into_iter().map(place).collect();
+        places.extend(self.unsaved_entries());
+        places
+    }
+
+    /// Those of a replica come from its primary, which `status` compares it with.
+    fn unsaved_entries(&self) -> Vec<DataPlace> {
+        let member = self.pod.name();
+        let Some(configuration) = self.topology.configuration_of(&member) else {
+            return Vec::new();
+        };
+        if self.member().and_then(|own| own.role.value()) == Some(&Role::Replica) {
+            return Vec::new();
+        }
+        let all = self.topology.members.iter().map(|other| other.pod.clone());
+        let copies: Vec<PodName> = all.filter(|other| *other != member).collect();
+        let keys = configuration
+            .keys_with(|entry| entry.place == Place::Memory && entry.applies == Applies::Now);
+        keys.iter()
+            .filter(|key| !self.is_declared_scratch(&key.name))
+            .map(|key| DataPlace {
+                member: member.clone(),
+                kind: PlaceKind::Unsaved,
+                name: key.to_string(),
+                content: PlaceContent::Data { bytes: None },
+                copies: copies.clone(),
+            })
+            .collect()
     }
 
     /// Their rows are not counted: a plan must not depend on the moment at which it is made.

@@ -3,7 +3,7 @@
 //! A queue with an even number of replicas, as a removal leaves it, survives no more failures than
 //! with one less. So those queues get one. <https://www.rabbitmq.com/docs/quorum-queues>
 
-use super::answers::{NodeReport, Queue, read_pods};
+use super::answers::{NodeReport, Queue, discover_peers, read_pods};
 use super::removal::{REPLICATION_TIMEOUT, grow, is_serving};
 use crate::engine::removal::ClusterAdmin;
 use crate::engine::{Addition, AdditionRequest, OldVolume, ProbeAnswers};
@@ -13,11 +13,8 @@ use crate::plan::{AppliedWhen, Check, SetHas, Step, Undo, When};
 pub(super) fn addition(answers: &ProbeAnswers<'_>, request: &AdditionRequest<'_>) -> Addition {
     // A removed node was reset. One that was down at its removal does not start, and the run ends.
     let mut addition = Addition::by_discovery(answers, OldVolume::CatchesUp);
-    // Nodes may have been joined by hand.
     let probed_pods = read_pods(answers.pods, answers.outputs);
-    addition.is_known_to_join &= probed_pods
-        .iter()
-        .any(|probed| probed.details.discovers_peers);
+    addition.is_known_to_join &= discover_peers(&probed_pods);
     if request.added_before > 0 {
         return addition;
     }

@@ -156,6 +156,11 @@ impl Queue {
         self.kind == "stream"
     }
 
+    /// Whether it stands for the retained MQTT messages of a node, which outlast its restart.
+    pub(super) fn is_retained_store(&self) -> bool {
+        self.kind == "retained"
+    }
+
     /// Replicas of the queue; `None` for a classic queue, which exists on one node only.
     pub(super) fn replicas(&self) -> Option<Replicas<'_>> {
         Some(Replicas {
@@ -251,6 +256,13 @@ pub(super) fn read_pods<'a>(pods: &[&'a Pod], outputs: &[&ProbeOutput]) -> Probe
                 .is_ok_and(|sections| sections.text("discovery").is_ok()),
         }
     })
+}
+
+/// Whether a node that starts empty finds the others. Nodes may have been joined by hand.
+pub(super) fn discover_peers(probed_pods: &ProbedPods<'_>) -> bool {
+    probed_pods
+        .iter()
+        .any(|probed| probed.details.discovers_peers)
 }
 
 fn status(outputs: &[&ProbeOutput], pod: &Pod) -> Result<(String, ClusterView), String> {

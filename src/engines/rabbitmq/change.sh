@@ -60,6 +60,11 @@ leave)
   attempt tool rabbitmqctl -q -n "$node" reset
   ;;
 join) attempt tool rabbitmqctl -q -n "$node" start_app ;;
+join-cluster)
+  attempt tool rabbitmqctl -q -n "$node" stop_app
+  attempt tool rabbitmqctl -q -n "$node" join_cluster "$1"
+  attempt tool rabbitmqctl -q -n "$node" start_app
+  ;;
 forget) forget ;;
 esac
 ok

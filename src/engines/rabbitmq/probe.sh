@@ -3,7 +3,7 @@ probe_id=$1
 
 if [ "$probe_id" = rabbitmq-queues ]; then
   # Like `list_queues`, but for all virtual hosts at once, and with the node of classic queues. The delayed message plugin keeps
-  # its messages in a table on one node, so they are listed like a classic queue.
+  # its messages in a table on one node, so they are listed like a classic queue. Retained MQTT messages are on one node too.
   print_section queues tool rabbitmqctl -q eval --formatter json '
     [(maps:from_list(I))#{home => try node(proplists:get_value(pid, I)) catch _:_ -> none end}
      || V <- rabbit_vhost:list_names(), I <- rabbit_amqqueue:info_all(V, [name, type, durable, members, online, pid])] ++
@@ -11,7 +11,10 @@ if [ "$probe_id" = rabbitmq-queues ]; then
      || N <- [node() | nodes()],
         case rpc:call(N, ets, info, [list_to_atom("rabbit_delayed_message" ++ atom_to_list(N)), size], 3000) of
           undefined -> false; Size when is_integer(Size) -> Size > 0
-        end].' || exit
+        end] ++
+    [#{name => {resource, <<"/">>, queue, <<"MQTT">>}, type => retained, durable => false, members => <<>>, online => <<>>, home => N}
+     || N <- [node() | nodes()], T <- rpc:call(N, dets, all, [], 3000), is_atom(T),
+        lists:prefix("rabbit_mqtt_retained_", atom_to_list(T)), rpc:call(N, dets, info, [T, size], 3000) /= 0].' || exit
 else
   print_section status tool rabbitmqctl -q cluster_status --formatter json || exit
   main_file=${RABBITMQ_CONFIG_FILE:-/etc/rabbitmq/rabbitmq}

@@ -6,7 +6,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::answers::{ClusterView, NodeReport, ProbedPod, Queue, read_pods};
+use super::answers::{ClusterView, NodeReport, ProbedPod, Queue, discover_peers, read_pods};
 use super::topology::{has_several_clusters, is_removed, pod_of};
 use crate::engine::condition::{Condition, WithId};
 use crate::engine::operation::Parameter::{NodeName, OneOf, Text};
@@ -19,7 +19,7 @@ use crate::engine::shortage::{SAFE_SIZE, quorum_at_risk};
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest, StopRequest};
 use crate::model::{Objection, Part, Rule, Verdict};
 use crate::phrase::{few, text};
-use crate::plan::{AppliedWhen, Check, Effect, PodIs, Step, Timeout, Undo, When};
+use crate::plan::{AppliedWhen, Check, Effect, Operation, PodIs, Step, Timeout, Undo, When};
 
 /// Large queues take long to replicate.
 pub(super) const REPLICATION_TIMEOUT: Timeout = Timeout::seconds(60 * 60);
@@ -37,6 +37,9 @@ operations! {
         => |args| change_argv(SCRIPT, &[&["grow"], args].concat());
     NODE = "rabbitmq.node" (NodeName, OneOf(&["drain", "revive", "leave", "join", "forget"]))
         => |args| change_argv(SCRIPT, &[args[1], args[0]]);
+    /// The node, and a member of the cluster that it joins.
+    JOIN = "rabbitmq.join-cluster" (NodeName, NodeName)
+        => |args| change_argv(SCRIPT, &["join-cluster", args[0], args[1]]);
 }
 
 /// Plans maintenance mode before a restart: clients reconnect to other nodes, and the leaders of
@@ -91,7 +94,10 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     }
     let mut reports = probed_pods.iter().filter_map(NodeReport::of);
     let Some(NodeReport {
-        cluster, queues, ..
+        node: remaining_node,
+        cluster,
+        queues,
+        ..
     }) = reports.find(|report| request.remains(report.pod))
     else {
         return refused("no remaining node reports the cluster status");
@@ -135,6 +141,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     );
     let objections = current
         .chain(check_replicas(remaining_parts, remaining_nodes))
+        .chain(check_retained(request, node, queues))
         .chain(quorum_at_risk(remaining_nodes, "node"))
         .collect();
     let Some(admin) = request.admin(node) else {
@@ -174,13 +181,24 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         ensures: vec![Check::StillEmpty(Box::new(is_dispensable(&admin)))],
         ..shrink
     };
+    // A node that was reset starts a cluster of its own, unless it discovers the others.
+    let (join, rejoin_risk) = if discover_peers(&probed_pods) {
+        (admin.operation(&NODE, &["join"]), None)
+    } else {
+        let risk = format!(
+            "no peer discovery is configured: {} may start a cluster of its own",
+            request.name
+        );
+        (admin.operation(&JOIN, &[remaining_node]), Some(risk))
+    };
     Removal {
         objections,
         before: vec![
             request.when_safe(shrink),
             request.when_safe(disconnect_clients(&admin)),
-            request.when_safe(leave(&admin)),
+            request.when_safe(leave(&admin, join)),
         ],
+        rejoin_risk,
         still_empty: Some(is_dispensable(&admin)),
         rejoined_when: vec![is_serving(&admin)],
         after: vec![forget(&admin), shrink_new_queues(&admin)],
@@ -238,6 +256,16 @@ fn check_replicas(queues: impl Iterator<Item = Part>, remaining_nodes: usize) ->
         found.push(under_replicated.under(Rule::Tolerance));
     }
     found
+}
+
+/// No other node has a copy of the retained MQTT messages of a node.
+fn check_retained(request: &RemovalRequest<'_>, node: &str, queues: &[Queue]) -> Option<Objection> {
+    let is_own = |queue: &Queue| queue.is_retained_store() && queue.depends_on(node);
+    queues.iter().any(is_own).then(|| {
+        Rule::NoDrain
+            .permanent(format!("{} has retained MQTT messages", request.name))
+            .fix("publish them again on a remaining node")
+    })
 }
 
 fn is_empty(admin: &ClusterAdmin<'_>) -> Check {
@@ -357,14 +385,10 @@ fn disconnect_clients(admin: &ClusterAdmin<'_>) -> Step {
 }
 
 /// Removes the node from the cluster and resets it, so that it can join again as a new node.
-fn leave(admin: &ClusterAdmin<'_>) -> Step {
+fn leave(admin: &ClusterAdmin<'_>, join: Operation) -> Step {
     let name = admin.name;
-    let join = run(
-        admin,
-        &NODE,
-        &["join"],
-        format!("start RabbitMQ on {name}, which rejoins the cluster (start_app)"),
-    );
+    let description = format!("start RabbitMQ on {name}, which rejoins the cluster (start_app)");
+    let join = admin.via.poll(description, join);
     let leave = run(
         admin,
         &NODE,

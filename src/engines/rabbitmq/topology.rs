@@ -214,6 +214,7 @@ fn peer(
         queues
             .iter()
             .flatten()
+            .filter(|queue| !queue.is_retained_store())
             .filter(|queue| queue.nodes().iter().any(|node| node == own))
     };
     Peer {

@@ -98,7 +98,8 @@ case $answer in *role:slave*)
     printf '== replicaof\n%s\n' "$lines"
   fi
   # Not among the other commands: `print_reply` would take the name of a counter for an error.
-  errors=$(cli INFO errorstats </dev/null)
+  errors=$(printf 'INFO commandstats\nINFO errorstats\n' | cli)
+  case $errors in *cmdstat_replicaof:calls=[1-9]* | *cmdstat_slaveof:calls=[1-9]*) printf '== attached\nyes\n' ;; esac
   case $errors in *errorstat_READONLY:count=*)
     errors=${errors#*errorstat_READONLY:count=}
     printf '== refused-writes\n%s\n' "${errors%%[!0-9]*}" ;;

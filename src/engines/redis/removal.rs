@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::former_pods::{Former, forget};
 use super::objections::min_replicas_violation;
+use super::promotion::is_on_pvc;
 use super::sentinel::{Address, MonitoredMaster};
 use super::topology::{ProbedPod, ProbedPods, is_cluster, read_pods};
 use super::{cluster_removal, sentinel_set};
@@ -67,9 +68,35 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         objections,
         removed_when: removed.and_then(disconnected_check).into_iter().collect(),
         rejoined_when: rejoin_check.into_iter().collect(),
+        rejoin_risk: removed.and_then(|removed| rejoin_risk(answers, request, removed)),
         after: forget(&probed_pods, Former::Removed(&gone)),
         ..Removal::default()
     }
+}
+
+/// A replica that got its master by a command starts without one, unless its volume has the name.
+fn rejoin_risk(
+    answers: &ProbeAnswers<'_>,
+    request: &RemovalRequest<'_>,
+    removed: &ProbedPod<'_>,
+) -> Option<String> {
+    let server = removed.server.as_ref().ok()?;
+    if request.remaining.is_empty() || !answers.topology.has_manual_roles() {
+        return None;
+    }
+    let container = request.container.as_ref()?;
+    let file = server.file.as_deref();
+    let may_start_as_master = if file.is_some_and(|it| is_on_pvc(request.workload, container, it)) {
+        server.was_attached && server.replicaof_lines.value() == Some(&0)
+    } else {
+        server.was_attached && !request.workload.keeps_role()
+    };
+    may_start_as_master.then(|| {
+        format!(
+            "{} got its master by REPLICAOF, and may start as a second one",
+            request.name
+        )
+    })
 }
 
 /// A member that replicates now must do so again after its removal is undone. Its pod is ready

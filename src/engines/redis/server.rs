@@ -65,6 +65,8 @@ pub(super) struct Server {
     pub(super) connections: Option<Connections>,
     /// The lines of its configuration file that may name a master. Reported by replicas only.
     pub(super) replicaof_lines: Known<u32>,
+    /// Whether it is a replica, and has run `REPLICAOF` since its start.
+    pub(super) was_attached: bool,
     /// The writes that it has refused as a replica since its start.
     pub(super) refused_writes: u64,
     /// The number of sentinels that are connected to it.
@@ -255,6 +257,7 @@ impl Server {
             connections: connections(&info("connections"), &replication),
             sentinels: number(parts, "sentinels"),
             replicaof_lines: number(parts, "replicaof"),
+            was_attached: parts.contains_key("attached"),
             refused_writes: number(parts, "refused-writes")
                 .value()
                 .map_or(0, |all| *all),

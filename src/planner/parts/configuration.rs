@@ -260,14 +260,14 @@ fn restore_on(server: &MemberServer, memory: &MemoryKeeper) -> Effect {
     )
 }
 
-/// A rollout that fails leaves its member down, with the entries that it has saved on its volume,
-/// and the StatefulSet frozen for the next one.
-fn restore_after_failed_rollout(situation: &Situation<'_>, member: &StoppedMember) -> Option<Step> {
+/// A `rollout` or a `debug` that fails leaves its member down, with the entries that it has saved
+/// on its volume. The next one applies them; a rollout has left the StatefulSet frozen for that.
+fn restore_after_failed_start(situation: &Situation<'_>, member: &StoppedMember) -> Option<Step> {
     let name = &member.name;
-    if member.returns != Returns::Unchanged
-        || !situation.set_of(name.as_str()).is_rollout_frozen()
-        || situation.pod(name)?.claims.is_empty()
-    {
+    let continues_rollout =
+        member.returns == Returns::Unchanged && situation.set_of(name.as_str()).is_rollout_frozen();
+    let may_have_saved = continues_rollout || member.returns == Returns::Repaired;
+    if !may_have_saved || situation.pod(name)?.claims.is_empty() {
         return None;
     }
     let server = member_server(situation, name).ok()?;
@@ -316,7 +316,7 @@ impl Settings {
         let name = &member.name;
         let mut settings = Self::default();
         if is_server_down(situation, name) {
-            settings.restore = restore_after_failed_rollout(situation, member);
+            settings.restore = restore_after_failed_start(situation, member);
             return settings;
         }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::model::{PodName, Positioning};
+use crate::model::{Objection, PodName, Positioning, Rule};
 use crate::phrase::few;
 use crate::planner::Situation;
 
@@ -12,6 +12,27 @@ pub(crate) enum NextLog {
     Same,
     /// That of other data, whose files may have the same names.
     Other,
+}
+
+/// Refuses to give another log to the consumers of a member that read by file and position.
+pub(crate) fn check_position_kept(
+    situation: &Situation<'_>,
+    member: &PodName,
+) -> Option<Objection> {
+    let consumers = situation.topology.member(member)?.consumers.iter();
+    let names: Vec<&str> = consumers
+        .filter(|consumer| consumer.positioning == Positioning::File)
+        .map(|consumer| consumer.name.as_str())
+        .collect();
+    if names.is_empty() {
+        return None;
+    }
+    let reason = format!(
+        "the binary log of {member} is read by file and position: {}",
+        few(&names)
+    );
+    let fix = "let each consumer use GTIDs, or stop it, and set it up again afterwards";
+    Some(Rule::Subscribers.permanent(reason).fix(fix))
 }
 
 /// Names the consumers that are connected to a member, the worst consequence first.

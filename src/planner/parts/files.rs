@@ -53,8 +53,7 @@ pub(crate) fn judge(
 /// What the containers of a member have on its PVCs; `None` if none of them was read.
 fn on_claims(situation: &Situation<'_>, member: &PodName) -> Option<Vec<Files>> {
     let pod = situation.pod(member)?;
-    let mut surveys = situation.snapshot.surveys.iter();
-    let survey = surveys.find(|survey| survey.pod_uid == pod.meta.uid)?;
+    let survey = situation.snapshot.survey_of(pod)?;
     let mut found = Vec::new();
     for container in &pod.containers {
         let Some(seen) = survey.mounts.get(&container.name) else {

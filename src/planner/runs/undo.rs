@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 
-use crate::model::{Objection, PodName, Resource, Rule, Snapshot, Verdict};
+use crate::model::{Known, Objection, PodName, Rule, Snapshot, Verdict};
 use crate::phrase::{Text, kubectl, text};
 use crate::plan::{
     Check, DowntimeStage, Effect, EngineCheck, Goal, MemberIs, ObjectRef, Phase, Plan, Progress,
@@ -384,11 +384,7 @@ pub fn lost_source(runs: &[&Run], member: &PodName, snapshot: &Snapshot) -> Opti
     };
     let is_gone = |volume: &ObjectRef| {
         let mut migrated = relocations().flat_map(|(_, (_, other))| &other.claims);
-        snapshot.gap(Resource::Volumes).is_none()
-            && snapshot
-                .volumes
-                .iter()
-                .all(|one| one.meta.uid != volume.uid)
+        matches!(snapshot.volume(&volume.uid), Known::Value(None))
             && !migrated.any(|one| one.volume == *volume)
     };
     let mut sources = Vec::new();

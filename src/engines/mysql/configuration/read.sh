@@ -67,10 +67,13 @@ tables="SELECT COUNT(*) <= $max_tables INTO @are_few FROM (SELECT TABLE_NAME FRO
   SELECT 'table', 'any_MEMORY_table', 'memory', 'never', 'active', '' FROM DUAL WHERE NOT @are_few;"
 
 # What was created with sql_log_bin = 0 is on one member only. Only a plan compares that. A directory in the data directory is no database.
+# If the tables are too many to list, each database gets a checksum of their names.
 if [ -z "${estimates_places-}" ]; then
   tables="$tables SELECT 'data', SCHEMA_NAME, 'volume', 'never', 'active', '' FROM information_schema.SCHEMATA
       WHERE SCHEMA_NAME NOT IN ('sys', 'lost+found') AND SCHEMA_NAME NOT LIKE '#mysql50#%' ORDER BY 2 LIMIT 2000;
-    SELECT 'data', CONCAT(TABLE_SCHEMA, '.', TABLE_NAME), 'volume', 'never', 'active', '' FROM $of_users AND @are_listed;"
+    SELECT 'data', CONCAT(TABLE_SCHEMA, '.', TABLE_NAME), 'volume', 'never', 'active', '' FROM $of_users AND @are_listed;
+    SELECT 'data', CONCAT(TABLE_SCHEMA, ':', COUNT(*), '-tables-', HEX(BIT_XOR(CRC32(TABLE_NAME)))), 'volume', 'never', 'active', ''
+      FROM $of_users AND NOT @are_listed GROUP BY TABLE_SCHEMA;"
   tables="SELECT COUNT(*) <= 2000 INTO @are_listed FROM (SELECT TABLE_NAME FROM $of_users LIMIT 2001) AS listed; $tables"
 fi
 

@@ -26,7 +26,7 @@ use crate::planner::commands::scale::objections;
 use crate::planner::parts::downtime::{Downtime, Start, Work};
 use crate::planner::parts::fence::{move_to_volumes, set_fence};
 use crate::planner::parts::objections::{HAS_COPY, check_other_copies, node_off_confirmation};
-use crate::planner::parts::{clients, configuration, helper, rejoined};
+use crate::planner::parts::{clients, configuration, consumers, helper, rejoined};
 
 /// Reasons not to start a member with empty volumes.
 pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Objection> {
@@ -46,6 +46,7 @@ pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>) 
     }
 
     objections.extend(check_own_data(situation, member));
+    objections.extend(consumers::check_position_kept(situation, name));
     objections.extend(
         source_claims(situation, name)
             .filter(|claim| claim.meta.deleting.is_some())

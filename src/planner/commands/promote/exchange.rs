@@ -69,6 +69,7 @@ impl<'a> Exchange<'a> {
             &self.parts.from,
         ));
         found.extend(self.check_commits(situation));
+        found.extend(consumers::check_position_kept(situation, &self.parts.to));
         if let Some(primary) = situation.row_of(&self.parts.from) {
             let objections = primary.objections.iter();
             found.extend(

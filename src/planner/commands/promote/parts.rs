@@ -70,6 +70,7 @@ impl<Details> PlanParts<Details> {
         let mut found = Vec::from_iter(candidates::check_ready(situation, &self.to));
         found.extend(candidates::check_lag(situation, &self.to));
         found.extend(candidates::check_tables(situation, &self.from, &self.to));
+        found.extend(consumers::check_position_kept(situation, &self.from));
         found.extend(full_volume::check(situation, &self.to));
         found.extend(check_comparable(situation, &self.from, &self.to));
         found.extend(self.objections(situation));

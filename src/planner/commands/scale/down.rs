@@ -19,9 +19,6 @@ use crate::planner::{Refusal, Situation};
 /// Time on top of the grace period of a pod: detaching volumes, and delays of the control plane.
 const SLACK_SECONDS: u64 = 300;
 
-/// The default grace period of a pod.
-const DEFAULT_GRACE_SECONDS: u64 = 30;
-
 /// Timeout for deleting a PVC, which is protected until no pod uses it.
 const DELETE_CLAIM_TIMEOUT: Timeout = Timeout::seconds(120);
 
@@ -87,7 +84,9 @@ pub fn scale_down(
             request.throttle,
         );
         all_drained &= removal.drains_data;
-        needs_scale_up |= removal.stale_volume_reason.is_some() || !removal.after.is_empty();
+        needs_scale_up |= removal.stale_volume_reason.is_some()
+            || removal.rejoin_risk.is_some()
+            || !removal.after.is_empty();
         notes.extend(sessions_note(row));
         let consumers = consumers::caveats(situation, &row.pod, NextLog::Other);
         notes.extend(
@@ -203,6 +202,9 @@ fn objections(situation: &Situation<'_>, request: &ScaleDown) -> Vec<Objection> 
             request.to,
             request.throttle,
         );
+        if situation.remaining(request.to).next().is_some() {
+            found.extend(consumers::check_position_kept(situation, &row.pod));
+        }
         for objection in removal.objections {
             if !found.contains(&objection) {
                 found.push(objection);
@@ -290,6 +292,7 @@ fn removal_phases(
         still_empty,
         removed_when,
         rejoined_when,
+        rejoin_risk,
         after,
         stale_volume_reason,
         ..
@@ -298,7 +301,7 @@ fn removal_phases(
 
     let is_no_replica = (to == 0 || row.role == Known::Value(Role::Detached))
         && situation.remaining(to).next().is_some();
-    let undo = match stale_volume_reason {
+    let undo = match stale_volume_reason.or(rejoin_risk) {
         Some(why) => Undo::Impossible { why: why.into() },
         None if check_retention_policy(situation).is_some() => Undo::Impossible {
             why: text!(
@@ -423,10 +426,7 @@ fn scale_step(
     to: u32,
 ) -> Step {
     let from = to + 1;
-    let grace = situation.workload.template.grace_seconds;
-    let grace = grace
-        .and_then(|seconds| u64::try_from(seconds).ok())
-        .unwrap_or(DEFAULT_GRACE_SECONDS);
+    let grace = u64::from(situation.workload.grace_seconds());
     let mut ensures = vec![Check::Set(SetHas::Replicas(to))];
     if let Some(pod) = pod {
         ensures.push(Check::Pod(pod, PodIs::Deleted));
