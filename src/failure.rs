@@ -4,8 +4,12 @@ use std::process::ExitCode;
 
 use crate::archive::ArchiveError;
 use crate::cluster::ClusterError;
-use crate::model::Objection;
+use crate::journal::JournalError;
+use crate::model::{Objection, labels_hint};
 use crate::phrase::{Text, kubectl, text};
+
+/// The hint for users without permission to keep a journal in the cluster.
+pub(crate) const LOCAL_HINT: &str = "or keep the journal only on this machine: --journal local";
 
 /// Why a command failed. Scripts may rely on the exit code of each kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -211,6 +215,46 @@ impl From<ClusterError> for Failure {
             }
             ClusterError::Expired => Self::new(FailureKind::Unreachable, message)
                 .hint("try again, or read one namespace only with -n"),
+        }
+    }
+}
+
+impl From<JournalError> for Failure {
+    fn from(error: JournalError) -> Self {
+        match &error {
+            JournalError::Locked { .. } | JournalError::TakenOver => {
+                Self::new(FailureKind::Locked, error.to_string())
+                    .hint("wait until it ends, or pass --take-over if its process has died")
+            }
+            JournalError::Cluster(error @ ClusterError::Forbidden { .. }) => {
+                Self::from(error.clone()).hint(LOCAL_HINT)
+            }
+            JournalError::Cluster(error) => Self::from(error.clone()),
+            JournalError::Denied { workload, why } if why.is_namespace_terminating() => {
+                let cleanup = kubectl(
+                    "stateful cleanup {} -n {}",
+                    &[&workload.name, &workload.namespace],
+                );
+                Self::refused("the namespace is being deleted, so no run can continue").hint(text!(
+                    "{} shows what is left, and how to remove it",
+                    cleanup
+                ))
+            }
+            JournalError::Denied { workload, why } => {
+                let fix = if why.is_quota_exceeded() {
+                    text!("raise the quota")
+                } else {
+                    labels_hint(&workload.namespace, &workload.name)
+                };
+                Self::new(FailureKind::Refused, error.to_string())
+                    .hint(fix)
+                    .hint(LOCAL_HINT)
+            }
+            JournalError::Suspended => Self::new(FailureKind::Refused, error.to_string()),
+            JournalError::TooLarge(_) => Self::new(FailureKind::Refused, error.to_string())
+                .hint("keep the journal only on this machine: --journal local"),
+            JournalError::Disk { .. } => Self::new(FailureKind::Unreachable, error.to_string())
+                .hint("set XDG_STATE_HOME to another directory"),
         }
     }
 }

@@ -6,7 +6,7 @@
 //! ```text
 //! collect a Snapshot (I/O) -> analyse it (pure) -> view it
 //!
-//! main -> cli -> commands -> collect -> cluster, engines -> wire -> model
+//! main -> cli -> workflow -> collect -> cluster, engines -> wire -> model
 //!                   |-> analyze -> engines -> engine -> model
 //!                   |-> view -> analyze (Report), model
 //!                   `-> ui (strings only)
@@ -18,7 +18,6 @@ pub mod archive;
 pub mod cli;
 pub mod cluster;
 pub mod collect;
-pub mod commands;
 pub mod conversion;
 pub mod engine;
 pub mod engines;
@@ -32,3 +31,4 @@ pub mod planner;
 pub mod ui;
 pub mod view;
 mod wire;
+mod workflow;

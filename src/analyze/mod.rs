@@ -31,7 +31,6 @@ pub(crate) use facts::outside::{
 };
 pub(crate) use facts::owners::gitops_owner;
 pub use facts::owners::{PODS_ONLY_OPERATORS, pods_only_operator_hints};
-pub(crate) use facts::reach::volume_nodes_hint;
 pub(crate) use facts::role_reset::is_for_primary;
 pub(crate) use facts::route::{POD_NAME_LABEL, is_for_writes, is_primary_label, is_replica_label};
 use facts::safety::SafetyCheck;

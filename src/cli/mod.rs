@@ -1,6 +1,10 @@
 //! Parses the command line and runs the command.
 
+mod complete;
+mod flags;
 mod help;
+mod subcommands;
+mod values;
 mod words;
 
 use std::ffi::OsString;
@@ -9,18 +13,21 @@ use std::process::ExitCode;
 
 use clap::{CommandFactory, FromArgMatches, Parser};
 use clap_complete::env::CompleteEnv;
+use itertools::Itertools;
 
+use self::flags::NamespaceFlags;
+use self::subcommands::PluginCommand;
+pub use self::subcommands::completion;
+use self::subcommands::completion::{PROGRAM, VARIABLE};
 use crate::cluster::ConnectArgs;
-use crate::commands::complete;
-use crate::commands::completion::{PROGRAM, VARIABLE};
-use crate::commands::namespace_args::NamespaceArgs;
-use crate::commands::records::{self, Records};
-use crate::commands::{Context, PluginCommand};
 use crate::execute::effects::debug::Shell;
 use crate::failure::{Failure, FailureKind};
 use crate::model::Namespace;
 use crate::phrase::Flags;
 use crate::ui::{ColourChoice, Settings, Ui, Verbosity, start_debug_log};
+use crate::workflow::context::records::{self, Records};
+use crate::workflow::context::{Context, print_failure};
+use crate::workflow::target::look_in_deployments;
 
 /// The program that kubectl runs to complete the words of this plugin.
 const COMPLETER: &str = "kubectl_complete-stateful";
@@ -41,7 +48,7 @@ pub struct Cli {
     #[command(subcommand)]
     command: Subcommand,
     #[command(flatten)]
-    namespaces: NamespaceArgs,
+    namespaces: NamespaceFlags,
     /// When to color the output; respects `NO_COLOR`
     #[arg(long, global = true, value_enum, value_name = "WHEN", default_value_t)]
     color: ColourChoice,
@@ -111,7 +118,7 @@ pub fn main(args: Vec<OsString>, now: fn() -> jiff::Timestamp) -> ExitCode {
             let _ = error.print();
             if error.use_stderr() && expects_result {
                 let _ = Ui::of_process(Settings::default())
-                    .print(&records::usage_error(&error).line(now()));
+                    .print(&records::usage_error(&first_paragraph(&error)).line(now()));
             }
             return ExitCode::from(
                 u8::try_from(error.exit_code()).unwrap_or(FailureKind::Usage.exit_code()),
@@ -134,7 +141,7 @@ pub fn main(args: Vec<OsString>, now: fn() -> jiff::Timestamp) -> ExitCode {
     };
     let context = Context {
         connect: cli.connect,
-        namespaces: cli.namespaces,
+        namespaces: cli.namespaces.resolve(),
         ui,
         now,
         records: Records::default(),
@@ -150,7 +157,12 @@ pub fn main(args: Vec<OsString>, now: fn() -> jiff::Timestamp) -> ExitCode {
             )
         })
         .and_then(|runtime| {
-            let outcome = runtime.block_on(command.run(&context));
+            let outcome = runtime.block_on(async {
+                let Err(failure) = command.run(&context).await else {
+                    return Ok(());
+                };
+                Err(look_in_deployments(failure, &context).await)
+            });
             // A credential plugin that hangs must not keep the program from ending.
             runtime.shutdown_background();
             outcome
@@ -186,7 +198,8 @@ impl Cli {
         Flags::new(
             given.chain(groups),
             self.namespaces
-                .journal_namespace()
+                .resolve()
+                .of_journals
                 .as_ref()
                 .map(Namespace::as_str),
         )
@@ -201,20 +214,21 @@ impl Cli {
     }
 }
 
+/// The message of an error, without the usage and the tips that follow it.
+fn first_paragraph(error: &clap::Error) -> String {
+    let text = error.to_string();
+    let lines = text.trim_start_matches("error: ").lines();
+    lines
+        .take_while(|line| !line.is_empty())
+        .map(str::trim)
+        .join(" ")
+}
+
 fn finish(outcome: Result<(), Failure>, ui: &Ui) -> ExitCode {
     let Err(failure) = outcome else {
         return ExitCode::SUCCESS;
     };
-    if let Some(outage) = &failure.outage {
-        ui.error(outage);
-    }
-    if !failure.message.is_empty() {
-        ui.error(&failure.message);
-    }
-    ui.print_stderr(&failure.details);
-    for hint in &failure.hints {
-        ui.hint(hint);
-    }
+    print_failure(ui, &failure);
     failure.exit_code()
 }
 

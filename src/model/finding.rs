@@ -40,6 +40,10 @@ pub struct Finding {
     pub suspect: Option<Code>,
     /// The findings that explain this one; empty if it is a cause itself.
     pub caused_by: Vec<FindingRef>,
+    /// Whether the evidence is the output of a probe. That is known only from an Event, which any
+    /// user of the namespace can write.
+    #[serde(skip)]
+    pub is_from_event: bool,
 }
 
 /// An event or a log line of a member.
@@ -110,6 +114,7 @@ impl Finding {
             next: None,
             options: Vec::new(),
             suspect: None,
+            is_from_event: false,
             caused_by: Vec::new(),
         }
     }

@@ -48,6 +48,13 @@ pub struct Node {
     pub conditions: Vec<Condition>,
 }
 
+impl NodeName {
+    /// Takes `node/NAME` too, as `kubectl get nodes -o name` prints it.
+    pub fn typed(word: &str) -> Self {
+        word.strip_prefix("node/").unwrap_or(word).into()
+    }
+}
+
 impl Node {
     pub fn name(&self) -> NodeName {
         NodeName(self.meta.name.clone())

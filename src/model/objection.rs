@@ -32,6 +32,9 @@ pub struct Objection {
     /// The member that it is about, if that is not clear from the request.
     #[serde(skip)]
     pub about: Option<PodName>,
+    /// The PVC that it keeps from being created.
+    #[serde(skip)]
+    pub claim: Option<Box<str>>,
     /// The reason with the measured values.
     #[serde(rename = "why")]
     pub reason: String,
@@ -68,6 +71,7 @@ impl Rule {
             rule: self,
             kind,
             about: None,
+            claim: None,
             reason,
             requirement,
             detail: None,

@@ -38,12 +38,14 @@ impl Plan {
 
     /// Takes the commands of a plan that it [covers](Self::covers). Its own checks stay: a member
     /// must still have the position that it had when the plan was shown.
-    pub fn take_commands_from(&mut self, current: &Self) {
+    #[must_use]
+    pub fn with_commands_of(mut self, current: &Self) -> Self {
         let steps = self.phases.iter_mut().flat_map(|phase| &mut phase.steps);
         for (step, newer) in steps.zip(current.steps()) {
             step.effect = newer.effect.clone();
             step.undo = newer.undo.clone();
         }
+        self
     }
 
     /// The steps without the values that traffic changes.

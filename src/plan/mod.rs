@@ -12,6 +12,7 @@
 
 mod account;
 mod adoption;
+mod amend;
 mod check;
 mod debug;
 mod decisions;

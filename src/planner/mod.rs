@@ -1,18 +1,20 @@
 //! Turns a snapshot and a request into a plan, or into the reasons to refuse it. Pure functions.
 //!
 //! ```text
+//! sequences   decides what follows in a command with several runs
 //! runs        serves a stored run: judges its checks, limits its scope, plans its undo
 //! commands    one module for each command, which makes its plan
 //! parts       the steps and rules that commands share, such as the downtime of a member
 //! situation   one StatefulSet with its analysis and its engine
 //! ```
 //!
-//! Each of the four uses only those below it, and the modules of a folder form no cycle.
+//! Each of the five uses only those below it, and the modules of a folder form no cycle.
 //! `tests/it/architecture.rs` checks both.
 
 mod commands;
 mod parts;
 mod runs;
+pub mod sequences;
 mod situation;
 
 use crate::model::Objection;
@@ -24,8 +26,8 @@ pub use commands::migrate::{
 pub use commands::promote::checks::check_failover_permitted;
 pub use commands::promote::recover::{Position, Source, positions};
 pub use commands::promote::{
-    Candidate, Choice, Method, Promote, candidates, choose_method, measure_data_loss, no_replica,
-    promote, promoted_set,
+    Candidate, Choice, Method, Promote, candidates, choose_method, measure_data_loss,
+    no_candidate_refusal, no_replica, promote, promoted_set,
 };
 pub use commands::recreate::{self, plan_recreation};
 pub use commands::resize::{ContainerResize, ContainerSizes, resize_containers};
@@ -37,7 +39,7 @@ pub use commands::restart::{
 pub use commands::scale::down::{ScaleDown, scale_down};
 pub use commands::scale::kept::rejected_member;
 pub use commands::scale::up::{ScaleUp, scale_up};
-pub use commands::{adopt, debug, drain, session};
+pub use commands::{adopt, debug, drain, session, snapshot};
 pub use parts::gitops::rollout_freeze_note;
 pub use parts::hold::{has_node_of_its_own, why_pod_must_be_replaced};
 pub use parts::pooler::can_pause_clients;
@@ -48,6 +50,9 @@ pub use runs::checks::{
     current_pod, data_loss_probe, judge, possible_other_primary, writable_replica,
 };
 pub use runs::in_effect::InEffect;
+pub use runs::requests::{
+    Choices, finish, has_copy_pods, requested_undo, resumed, with_confirmations,
+};
 pub use runs::scope::{out_of_scope, scope_reads, validate};
 pub use runs::undo::{
     WayBack, check_reversible, leaves_primary_fenced, lost_source, promoting_pod, stopped_by_undo,

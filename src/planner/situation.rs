@@ -1,5 +1,7 @@
 //! One StatefulSet, with everything that plans and checks are based on.
 
+use std::collections::BTreeSet;
+
 use jiff::Timestamp;
 
 use crate::analyze::facts::places::Surveyed;
@@ -10,7 +12,7 @@ use crate::engine::{Engine, ProbeAnswers, Recovery, RemovalRequest};
 use crate::engines;
 use crate::model::{
     Accepted, Change, Claim, ClaimName, Code, Command, ContainerName, ContainerSpec, DataPlace,
-    Finding, Known, Namespace, Node, NodeName, Objection, Pod, PodName, ProbeOutput,
+    Finding, Known, Namespace, Node, NodeName, Objection, Pdb, Pod, PodName, ProbeOutput,
     RETAINED_LABEL, Resource, Role, Snapshot, Topology, Uid, Volume, VolumeName, Workload,
     retained_for,
 };
@@ -174,6 +176,30 @@ impl<'a> Situation<'a> {
             }
         }
         found
+    }
+
+    /// The PVs of a member. Its pod may have PVCs besides those of the templates.
+    pub(super) fn mounted_volumes(&self, member: &PodName) -> Vec<&'a Volume> {
+        let set = self.set_of(member.as_str());
+        let mut names: BTreeSet<String> = BTreeSet::new();
+        names.extend(
+            self.snapshot
+                .own_claims(set, member)
+                .into_iter()
+                .map(|(_, name)| name),
+        );
+        let of_pod = self.pod(member).into_iter().flat_map(|pod| &pod.claims);
+        names.extend(of_pod.map(|(_, name)| name.0.clone()));
+        let volume = |name: &String| Some(self.snapshot.volume_of(set, name)?.1);
+        names.iter().filter_map(volume).collect()
+    }
+
+    /// The PDBs that cover a member.
+    pub(super) fn pdbs_of(&self, member: &PodName) -> Vec<&'a Pdb> {
+        let names = self.row_of(member).map_or(&[][..], |row| &row.pdbs);
+        let pdbs = self.snapshot.pdbs.iter();
+        pdbs.filter(|pdb| pdb.meta.namespace == *self.namespace() && names.contains(&pdb.meta.name))
+            .collect()
     }
 
     /// The places beside the PVCs in which the surveyed members have data, or may have it.

@@ -3,7 +3,7 @@
 use super::Screen;
 use super::paragraph::Paragraph;
 use super::style::{DIM, PLAIN};
-use crate::model::Objection;
+use crate::model::{Allow, Objection};
 
 /// Writes the reasons of a refusal, without the headline.
 pub fn reasons(objections: &[Objection], screen: &Screen) -> String {
@@ -13,11 +13,17 @@ pub fn reasons(objections: &[Objection], screen: &Screen) -> String {
         let fix = objection
             .offered_fix(objections)
             .map(|hint| hint.render(&screen.flags));
-        let allow = objection
-            .offered_override(objections)
-            .map(|word| format!("--allow {word}"))
-            .filter(|flag| !fix.as_ref().is_some_and(|fix| fix.ends_with(flag)))
-            .map(|flag| format!("override with {flag}"));
+        let (fix, allow) = match (fix, objection.offered_override(objections)) {
+            // That word confirms the fix, and is no alternative to it.
+            (Some(fix), Some(word @ Allow::NodeOff)) => (
+                Some(format!("{fix}, and confirm this with --allow {word}")),
+                None,
+            ),
+            (fix, word) => (
+                fix,
+                word.map(|word| format!("override with --allow {word}")),
+            ),
+        };
         let lines = [
             ("  reason    ", Some(&reason)),
             ("  rule      ", Some(&objection.requirement)),

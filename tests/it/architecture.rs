@@ -123,38 +123,77 @@ fn referenced_modules(code: &str) -> BTreeSet<String> {
     paths.iter().map(|path| path[0].to_owned()).collect()
 }
 
-/// The layers inside of `planner`, from the bottom.
-const PLANNER_LAYERS: [&str; 4] = ["situation", "parts", "commands", "runs"];
+/// A module whose parts are in layers.
+struct Layered {
+    name: &'static str,
+    /// From the bottom. Its other modules are below them all.
+    folders: &'static [&'static str],
+}
+
+const PLANNER: Layered = Layered {
+    name: "planner",
+    folders: &["parts", "commands", "runs", "sequences"],
+};
+
+const WORKFLOW: Layered = Layered {
+    name: "workflow",
+    folders: &["runner", "operations"],
+};
+
+const CLI: Layered = Layered {
+    name: "cli",
+    folders: &["subcommands"],
+};
 
 /// For each module such as `parts::stop`, the others that it uses.
 type Uses = BTreeMap<String, BTreeSet<String>>;
 
-/// `sources` has the code of each file, by its path in `src/planner`.
-fn planner_uses(sources: &BTreeMap<String, String>) -> Uses {
+/// The code of each file, by its path in the module.
+fn sources(module: &Layered) -> BTreeMap<String, String> {
+    let mut sources = BTreeMap::new();
+    let directory = format!("src/{}/", module.name);
+    for file in files(&directory) {
+        let lines: Vec<&str> = file.code.iter().map(|(_, line)| line.as_str()).collect();
+        sources.insert(file.path.replace(&directory, ""), lines.join("\n"));
+    }
+    sources
+}
+
+fn inner_uses(top: &Layered, sources: &BTreeMap<String, String>) -> Uses {
     let exports = paths_after("use ", &sources["mod.rs"]);
+    let exists = |path: &str| {
+        let files = [format!("{path}.rs"), format!("{path}/mod.rs")];
+        files.iter().any(|file| sources.contains_key(file))
+    };
     let module_of = |path: &[&str]| match path {
-        ["situation", ..] => Some("situation".to_owned()),
-        [layer, module, ..] if PLANNER_LAYERS.contains(layer) => Some(format!("{layer}::{module}")),
+        [folder, module, ..] if top.folders.contains(folder) => {
+            let is_module = exists(&format!("{folder}/{module}"));
+            let inner = if is_module { module } else { "mod" };
+            Some(format!("{folder}::{inner}"))
+        }
+        [module, ..] if exists(module) => Some((*module).to_owned()),
         _ => None,
     };
 
     let mut uses = Uses::new();
     for (file, code) in sources.iter().filter(|(file, _)| *file != "mod.rs") {
-        let mut own = vec!["planner"];
+        let mut own = vec![top.name];
         own.extend(file.trim_end_matches(".rs").split('/'));
-        let from = module_of(&own[1..]).unwrap_or_else(|| panic!("{file} is in no layer"));
+        let from = module_of(&own[1..]).unwrap();
         own.retain(|name| *name != "mod");
 
-        let code = &code.replace("pub(in crate::planner)", "");
+        let code = &code.replace("pub(in crate::", "");
         let mut paths = paths_after("crate::", code);
         for path in paths_after("super::", code) {
             let further = path.iter().take_while(|name| **name == "super").count();
             paths.push([&own[..own.len() - 1 - further], &path[further..]].concat());
         }
-        for mut path in paths.into_iter().filter(|path| path[0] == "planner") {
-            path.retain(|name| !["planner", "self", "*"].contains(name));
+        for mut path in paths.into_iter().filter(|path| path[0] == top.name) {
+            path.retain(|name| ![top.name, "self", "*"].contains(name));
+            // The modules of `runner` are private.
+            let is_layer = |name| name != "runner" && top.folders.contains(&name);
             assert!(
-                !matches!(path[..], [] | ["parts" | "commands" | "runs"]),
+                path.len() > 1 || path.first().is_some_and(|name| !is_layer(*name)),
                 "{file} imports a whole layer, which hides the modules that it uses"
             );
             let export = exports.iter().find(|export| export.last() == path.first());
@@ -177,11 +216,11 @@ fn leads_to(uses: &Uses, from: &str, to: &str) -> bool {
 }
 
 /// Lists the uses that lead to a higher layer, or around a cycle.
-fn planner_offenders(uses: &Uses) -> Vec<String> {
+fn inner_offenders(top: &Layered, uses: &Uses) -> Vec<String> {
     let layer = |module: &str| {
-        PLANNER_LAYERS
+        top.folders
             .iter()
-            .position(|name| module.starts_with(name))
+            .position(|name| module.split("::").next() == Some(name))
     };
     let mut offenders = Vec::new();
     for (from, targets) in uses {
@@ -300,18 +339,47 @@ fn all_forms_of_use_declarations_are_found() {
 }
 
 #[test]
-fn the_planner_has_layers_and_no_cycle() {
-    let mut sources = BTreeMap::new();
-    for file in files("src/planner") {
-        let lines: Vec<&str> = file.code.iter().map(|(_, line)| line.as_str()).collect();
-        sources.insert(file.path.replace("src/planner/", ""), lines.join("\n"));
+fn planner_workflow_and_cli_have_layers_and_no_cycle() {
+    let known = [
+        (PLANNER, "commands::restart", "parts::downtime"),
+        (WORKFLOW, "operations::scale", "target"),
+        (CLI, "subcommands::drain", "flags"),
+    ];
+    for (top, from, to) in known {
+        let uses = inner_uses(&top, &sources(&top));
+        assert!(uses[from].contains(to));
+        report(
+            &inner_offenders(&top, &uses),
+            "move shared code to a lower module",
+        );
     }
-    let uses = planner_uses(&sources);
-    assert!(uses["commands::restart"].contains("parts::downtime"));
-    report(
-        &planner_offenders(&uses),
-        "move shared code to a lower module",
-    );
+}
+
+#[test]
+fn no_subcommand_uses_another() {
+    let mut offenders = Vec::new();
+    for (from, targets) in inner_uses(&CLI, &sources(&CLI)) {
+        let siblings = targets.iter().filter(|to| to.starts_with("subcommands::"));
+        offenders.extend(siblings.map(|to| format!("{from} -> {to}")));
+    }
+    report(&offenders, "share flags in `flags`, and work in `workflow`");
+}
+
+#[test]
+fn the_workflow_edits_no_plan() {
+    let edits = ["&mut plan", "&mut Plan", "..plan", " = Plan {"];
+    let mut offenders = uses_outside("plan", &edits);
+    for file in files("src/workflow") {
+        let is_edit = |code: &str| {
+            let code = code.trim_start();
+            let changes = [" = ", ".push(", ".extend(", ".insert(", ".retain("];
+            code.starts_with("plan.") && changes.iter().any(|change| code.contains(change))
+        };
+        let lines = file.code.iter().filter(|(_, code)| is_edit(code));
+        offenders.extend(lines.map(|(line, code)| format!("{}:{line}: {code}", file.path)));
+    }
+    offenders.retain(|line| line.starts_with("src/workflow/") || line.starts_with("src/cli/"));
+    report(&offenders, "pass it to the planner in the request");
 }
 
 #[test]
@@ -326,10 +394,13 @@ fn neither_super_nor_an_export_hides_a_use_in_the_planner() {
         ),
         ("parts/hold/steps.rs", "super::super::fence::raise()"),
         ("runs/undo.rs", "use crate::planner::parts::hold;"),
+        ("parts/hold/mod.rs", ""),
+        ("commands/drain.rs", ""),
+        ("commands/restart.rs", ""),
     ];
     let sources = sources.map(|(file, code)| (file.to_owned(), code.to_owned()));
     assert_eq!(
-        planner_offenders(&planner_uses(&sources.into())),
+        inner_offenders(&PLANNER, &inner_uses(&PLANNER, &sources.into())),
         [
             "cycle: parts::fence -> parts::hold",
             "cycle: parts::hold -> parts::fence",
@@ -367,6 +438,9 @@ fn each_dependency_is_used_in_one_module() {
         &uses_outside("cluster", &["kube::", "hyper_util", "tower"]),
         "only `cluster` uses the Kubernetes client",
     );
+    let mut parsers = uses_outside("cli", &["clap"]);
+    parsers.retain(|line| line.starts_with("src/workflow/"));
+    report(&parsers, "the workflow parses no flags");
     report(
         &uses_outside("view", &["comfy_table"]),
         "only `view` renders tables",

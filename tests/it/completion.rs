@@ -1,7 +1,7 @@
 //! Shell completion: scripts, candidates, errors, and the integration with the real kubectl and
 //! bash.
 
-use kubectl_stateful::commands::completion::{Shell, script};
+use kubectl_stateful::cli::completion::{Shell, script};
 
 use crate::support::program::{Home, Outcome, PROGRAM, kubeconfig, require_program};
 use crate::support::server::{Reply, Request, Server, closed_port, sets};

@@ -270,7 +270,7 @@ async fn resume(cluster: &FakeCluster, run: &mut Run) -> Result<(), String> {
     outcome(end, &run.plan)
 }
 
-/// Refuses or runs an undo like `commands/change/recovery.rs`. An undo that stops is abandoned.
+/// Refuses or runs an undo like `workflow/runner/undo.rs`. An undo that stops is abandoned.
 async fn undo(cluster: &FakeCluster, run: &mut Run) -> Result<(), String> {
     if let Some(why) = run.irreversible_reason() {
         return Err(why.without_flags());

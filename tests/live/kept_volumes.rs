@@ -262,16 +262,8 @@ fn the_users_of_an_only_redis_outlast_a_failed_debug_and_stop_a_drain() {
     proves("no run leaves a member down whose users are only in its memory");
 
     let debug = |command| {
-        let words = [
-            "debug",
-            "queue-0",
-            "--yes",
-            "--no-copy",
-            "--allow",
-            "downtime",
-            "--",
-        ];
-        namespace.stateful(&[&words[..], &[command, "/data/broken"]].concat())
+        let words = ["queue-0", "--no-copy", "--allow", "downtime", "--"];
+        namespace.debug(&[&words[..], &[command, "/data/broken"]].concat())
     };
     let failed = debug("touch");
     assert_eq!(failed.code, 5, "{failed:?}");

@@ -126,6 +126,11 @@ fn a_node_that_was_joined_by_hand_keeps_its_cluster_and_its_retained_messages() 
         .replace("cluster_formation.", "# cluster_formation.")
         .replace("replicas: 3", "replicas: 2");
     namespace.start(&manifest, "mq", 2);
+    eventually("the names of both nodes", || {
+        let ping = ["rabbitmq-diagnostics", "-n", "rabbit@mq-0.mq", "ping"];
+        let result = namespace.exec("mq-1", &ping);
+        (result.code == 0).then_some(()).ok_or(result.stderr)
+    });
     let join = "rabbitmqctl stop_app && rabbitmqctl join_cluster rabbit@mq-0.mq && \
                 rabbitmqctl start_app && rabbitmq-plugins enable rabbitmq_mqtt";
     in_pod(&namespace, "mq-1", &["sh", "-c", join]);

@@ -136,6 +136,7 @@ mod restart;
 mod rollout;
 mod routes;
 mod runs;
+mod same_answers;
 #[path = "../it/support/sample.rs"]
 mod sample;
 mod scale_up;

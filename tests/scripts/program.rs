@@ -1,6 +1,6 @@
 //! Plans and runs a removal or promotion as the program does: probes, the engine's plan, its
 //! commands and checks. The program runs commands through the API server (`cluster/exec.rs`,
-//! `execute/live.rs`); these tests run them directly.
+//! `execute/live`); these tests run them directly.
 
 use std::hash::{BuildHasherDefault, DefaultHasher};
 use std::thread;

@@ -319,6 +319,9 @@ pub struct Row {
     /// All reasons against replacing its pod, also those that `safe` leaves out.
     #[serde(skip)]
     pub objections: Vec<Objection>,
+    /// The names of the PDBs that cover it.
+    #[serde(skip)]
+    pub pdbs: Vec<String>,
 }
 
 impl Row {

@@ -21,7 +21,9 @@ pub(crate) fn row(
         "no pod"
     };
     let node = ordinal.pod.and_then(|pod| pod.node.clone());
+    let pdbs = context.pdbs_covering(ordinal).into_iter();
     Row {
+        pdbs: pdbs.map(|pdb| pdb.meta.name.clone()).collect(),
         ordinal: ordinal.ordinal,
         wanted: ordinal.wanted,
         pod: ordinal.name.clone(),

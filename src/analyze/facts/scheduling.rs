@@ -1,10 +1,13 @@
-//! Approximates the scheduler: why a node cannot run a pod of a StatefulSet, apart from its volumes
-//! and the requests of other pods.
+//! Approximates the scheduler: why a node cannot run a pod of a StatefulSet. `status`, the planner
+//! and the preflight all ask [`conflicts`]; the preflight adds the requests of other pods.
 
 use std::fmt;
 
+use itertools::Itertools;
+
 use super::index::in_namespace;
-use crate::model::{Amounts, Node, NodeName, Pod, PodName, Snapshot, Taint, Workload};
+use super::reach::describe_affinity;
+use crate::model::{Amounts, Node, NodeName, Pod, PodName, Snapshot, Taint, Volume, Workload};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Conflict<'a> {
@@ -20,6 +23,15 @@ pub enum Conflict<'a> {
     },
     /// Even the empty node would have too little of this resource.
     TooSmall(&'static str),
+    /// This volume is pinned to other nodes.
+    Pinned(&'a Volume),
+    NoDriver(&'a str),
+    /// <https://kubernetes.io/docs/concepts/storage/storage-limits/>
+    VolumeLimit {
+        driver: &'a str,
+        attached: usize,
+        limit: usize,
+    },
 }
 
 impl fmt::Display for Conflict<'_> {
@@ -39,14 +51,31 @@ impl fmt::Display for Conflict<'_> {
             Self::TooSmall(resource) => {
                 write!(f, "less allocatable {resource} than the pod requests")
             }
+            Self::Pinned(volume) => {
+                write!(f, "cannot use pv/{}", volume.meta.name)?;
+                if let Some(claim) = &volume.claim {
+                    write!(f, " of pvc/{}", claim.name)?;
+                }
+                write!(f, ", which is pinned to {}", describe_affinity(volume))
+            }
+            Self::NoDriver(driver) => write!(f, "no CSI driver {driver}"),
+            Self::VolumeLimit {
+                driver,
+                attached,
+                limit,
+            } => write!(
+                f,
+                "volume limit of {driver} reached ({attached} of {limit} attached)"
+            ),
         }
     }
 }
 
-/// The conflicts with a node once the `leaving` members have stopped.
+/// The conflicts of a pod that has these `volumes`, once the `leaving` members have stopped.
 pub fn conflicts<'a>(
     snapshot: &'a Snapshot,
     set: &'a Workload,
+    volumes: &[&'a Volume],
     node: &'a Node,
     leaving: &[&PodName],
 ) -> Vec<Conflict<'a>> {
@@ -72,7 +101,60 @@ pub fn conflicts<'a>(
     };
     found.extend(exceeds(|amounts| amounts.millicores).then_some(Conflict::TooSmall("CPU")));
     found.extend(exceeds(|amounts| amounts.memory_bytes).then_some(Conflict::TooSmall("memory")));
+
+    let (reached, pinned): (Vec<&Volume>, Vec<&Volume>) = volumes
+        .iter()
+        .partition(|volume| volume.is_accessible_from(node));
+    found.extend(pinned.into_iter().map(Conflict::Pinned));
+    let drivers = reached.iter().filter_map(|one| driver_of(snapshot, one));
+    for driver in drivers.unique() {
+        found.extend(driver_conflict(snapshot, &reached, node, driver));
+    }
     found
+}
+
+/// The driver that attaches or mounts a volume; `None` if Kubernetes itself does.
+fn driver_of<'a>(snapshot: &'a Snapshot, volume: &'a Volume) -> Option<&'a str> {
+    let mut attachments = snapshot.attachments.iter();
+    match attachments.find(|one| one.volume.as_ref() == Some(&volume.name())) {
+        Some(attachment) => Some(&attachment.driver),
+        None => volume.driver(),
+    }
+}
+
+/// `None` also if the CSINodes were not read.
+fn driver_conflict<'a>(
+    snapshot: &'a Snapshot,
+    volumes: &[&'a Volume],
+    node: &Node,
+    driver: &'a str,
+) -> Option<Conflict<'a>> {
+    if snapshot.csi_nodes.is_empty() {
+        return None;
+    }
+    let own = snapshot.csi_nodes.iter();
+    let own = own.filter(|csi_node| csi_node.meta.name == node.meta.name);
+    let mut drivers = own.flat_map(|csi_node| &csi_node.drivers);
+    let Some(installed) = drivers.find(|one| one.name == driver) else {
+        return Some(Conflict::NoDriver(driver));
+    };
+
+    let limit = usize::try_from(installed.limit?).ok()?;
+    let attached: Vec<_> = snapshot
+        .attachments
+        .iter()
+        .filter(|attachment| attachment.driver == driver && attachment.node == node.name())
+        .map(|attachment| &attachment.volume)
+        .collect();
+    let needs_attaching = |volume: &&&Volume| {
+        driver_of(snapshot, volume) == Some(driver) && !attached.contains(&&Some(volume.name()))
+    };
+    let more = volumes.iter().filter(needs_attaching).count();
+    (more > 0 && attached.len() + more > limit).then_some(Conflict::VolumeLimit {
+        driver,
+        attached: attached.len(),
+        limit,
+    })
 }
 
 fn anti_affinity<'a>(

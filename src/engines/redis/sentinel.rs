@@ -86,19 +86,19 @@ pub(super) fn read_outside(
         });
         Ok(all)
     };
-    let mut views: Vec<_> = parts
+    let mut addresses: Vec<&str> = parts
         .keys()
         .filter_map(|name| {
             name.strip_prefix("masters")
                 .filter(|at| at.starts_with('@'))
         })
-        .map(view)
         .collect();
     // The others can do without one whose node has just failed.
-    let is_silent = |view: &Result<_, String>| view.as_ref().is_err_and(|why| why.contains(SILENT));
-    if !views.iter().all(is_silent) {
-        views.retain(|view| !is_silent(view));
+    let is_silent = |at: &&str| parts[format!("masters{at}").as_str()].trim() == SILENT;
+    if !addresses.iter().all(is_silent) {
+        addresses.retain(|at| !is_silent(at));
     }
+    let views: Vec<_> = addresses.into_iter().map(view).collect();
     (!views.is_empty()).then(|| {
         views
             .into_iter()

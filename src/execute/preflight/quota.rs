@@ -434,9 +434,11 @@ impl<'a> Ledger<'a> {
                     let name = name_of(object);
                     warnings.push(match keeps {
                         Some(volume) => without_keeper(volume, &why),
-                        None => {
-                            Rule::Quota.transient(format!("{kind}/{name} cannot be created: {why}"))
-                        }
+                        None => Objection {
+                            claim: (*kind == Kind::Pvc).then(|| name.into()),
+                            ..Rule::Quota
+                                .transient(format!("{kind}/{name} cannot be created: {why}"))
+                        },
                     });
                 }
             }

@@ -325,7 +325,7 @@ impl Scheduler<'_> {
             if is_left || !volumes.iter().all(|volume| volume.is_accessible_from(node)) {
                 continue;
             }
-            let mut conflicts = conflicts(snapshot, set, node, &leaving);
+            let mut conflicts = conflicts(snapshot, set, &volumes, node, &leaving);
             conflicts.retain(|conflict| match conflict {
                 Conflict::TooSmall(_) => false,
                 Conflict::Cordoned => is_scheduled && !rules.tolerates_cordon(),
@@ -333,6 +333,9 @@ impl Scheduler<'_> {
                 Conflict::NotReady
                 | Conflict::Deleting
                 | Conflict::NotSelected
+                | Conflict::Pinned(_)
+                | Conflict::NoDriver(_)
+                | Conflict::VolumeLimit { .. }
                 | Conflict::AntiAffinity { .. } => true,
             });
             found.push(Reachable { node, conflicts });

@@ -13,13 +13,12 @@
 use jiff::Timestamp;
 use serde::Serialize;
 
-use super::promote::{Method, Promote, candidates};
+use super::promote::{Method, Promote, successors};
 use super::restart::check_stop;
 use super::restart::member::replace;
+use crate::analyze::facts::scheduling::conflicts;
 use crate::analyze::facts::{PodState, Row};
-use crate::model::{
-    Accepted, Node, NodeName, Objection, Overrides, PodName, Resource, Rule, SyncState,
-};
+use crate::model::{Accepted, Node, NodeName, Objection, Overrides, PodName, Resource, Rule};
 use crate::phrase::{CommandLine, count, kubectl, list, text};
 use crate::plan::{
     AppliedWhen, Check, Effect, Goal, NextNode, NodeIs, ObjectRef, Phase, Plan, Returns, RunId,
@@ -28,7 +27,7 @@ use crate::plan::{
 use crate::planner::Situation;
 use crate::planner::parts::draft::Draft;
 use crate::planner::parts::fixed_primary::why_primary_stays;
-use crate::planner::parts::members::{is_primary, replicas_of, scheduling_conflicts};
+use crate::planner::parts::members::{is_primary, replicas_of};
 use crate::planner::parts::pooler::can_pause_clients;
 use crate::planner::parts::stop::{Disruption, concerns_new_pod, may_stop_after};
 use crate::planner::parts::{access, downtime};
@@ -244,20 +243,20 @@ fn check_other_nodes(situation: &Situation<'_>, node: &NodeName) -> Option<Objec
 
 fn way(situation: &Situation<'_>, row: &Row, request: &Drain) -> Way {
     let set = situation.set_of(row.pod.as_str());
-    let volumes: Vec<_> = situation
+    let volumes = situation.mounted_volumes(&row.pod);
+    let has_own_volumes = situation
         .snapshot
         .volumes_of(set, &row.pod)
-        .map(|(_, volume)| volume)
-        .collect();
+        .next()
+        .is_some();
     let fits = |node: &Node| {
         node.name() != request.node
-            && volumes.iter().all(|volume| volume.is_accessible_from(node))
-            && scheduling_conflicts(situation, set, node, &[&row.pod]).is_empty()
+            && conflicts(situation.snapshot, set, &volumes, node, &[&row.pod]).is_empty()
     };
     let can_move = situation.snapshot.nodes.iter().any(fits);
     match (&row.node, request.for_good) {
         (None, _) => Way::Stopped,
-        (Some(_), true) if !volumes.is_empty() || !can_move => Way::Migrate,
+        (Some(_), true) if has_own_volumes || !can_move => Way::Migrate,
         (Some(_), _) if can_move => Way::Move,
         (Some(_), _) => Way::Stop,
     }
@@ -310,24 +309,10 @@ fn best_candidate(
     let own = situation.of_set(situation.set_of(from.pod.as_str()));
     let situation = own.as_ref().unwrap_or(situation);
     let promote = request.switchover(&from.pod);
-    let mut found = candidates(situation, &promote).map_err(|refusal| refusal.objections)?;
-    found.retain(|candidate| {
-        candidate.row.node.as_ref() != Some(&request.node)
-            && (!situation.is_sharded()
-                || replicas_of(situation, from).any(|replica| replica.pod == candidate.row.pod))
-    });
-
-    // The order ignores the lag, which changes constantly.
-    found.sort_by_key(|candidate| {
-        (
-            !candidate.is_eligible(),
-            !matches!(
-                candidate.row.sync,
-                Some(SyncState::Sync | SyncState::Quorum)
-            ),
-            candidate.row.ordinal,
-        )
-    });
+    let node = Some(&request.node);
+    let mut found =
+        successors(situation, from, &promote, node, None).map_err(|refusal| refusal.objections)?;
+    found.retain(|candidate| candidate.row.node.as_ref() != node);
 
     let none = || {
         let objection =
@@ -463,17 +448,16 @@ fn check_together(
 
     let member = switchover.map_or(&row.pod, |switchover| &switchover.to);
     let shortages = may_stop_after(situation, member, stopped);
-    let pdbs = situation
-        .sets
-        .iter()
-        .filter(|(set, _)| set.ordinal_of(row.pod.as_str()).is_some());
-    let pdbs = pdbs.filter_map(|(_, head)| head.pdbs.value()).flatten();
-    let exhausted = pdbs
-        .filter(|pdb| usize::try_from(pdb.disruptions_allowed).is_ok_and(|n| n <= stopped.len()));
+    let pdbs = situation.pdbs_of(&row.pod).into_iter();
+    let exhausted = pdbs.filter(|pdb| {
+        let is_covered = |other: &&PodName| situation.pdbs_of(other).contains(pdb);
+        let used = stopped.iter().filter(is_covered).count();
+        used > 0 && usize::try_from(pdb.disruptions_allowed).is_ok_and(|n| n <= used)
+    });
     let of_pdbs = exhausted.map(|pdb| {
         Rule::Pdb.permanent(format!(
             "pdb/{} allows {}",
-            pdb.name,
+            pdb.meta.name,
             count(pdb.disruptions_allowed, "disruption")
         ))
     });

@@ -11,3 +11,4 @@ pub(super) mod resize;
 pub(super) mod restart;
 pub(super) mod scale;
 pub mod session;
+pub mod snapshot;

@@ -18,9 +18,8 @@ use crate::plan::{
     AppliedWhen, Check, Effect, Goal, OnFailure, Phase, Plan, ResizeEffect, Resized, Resources,
     RunId, SetHas, Step, Summary, Timeout, Undo, UndoRules, WorkloadRef,
 };
-use crate::planner::parts::objections::{
-    check_gitops, check_not_deleting, check_operator, check_required_reads, check_revision,
-};
+use crate::planner::parts::objections::{check_not_deleting, check_required_reads, check_revision};
+use crate::planner::parts::owner::{self, Touched};
 use crate::planner::{CONTROLLER_TIMEOUT, Refusal, Situation};
 
 const USE_ROLLOUT: &str = "run `rollout --hold`, change the template, and run `rollout`";
@@ -142,10 +141,15 @@ pub fn resize_containers(
             .chain(check_revision(situation))
             .chain(objections(sizes, &to)),
     );
-    found.extend(check_operator(situation, "the resources", |_| None));
-    found.extend(check_gitops(
+    found.extend(owner::check(
         situation,
-        "if it reverts the template, the controller restarts the pods from the highest ordinal",
+        Touched::Setting("the resources", |_| None),
+    ));
+    found.extend(owner::check(
+        situation,
+        Touched::Manifest(
+            "if it reverts the template, the controller restarts the pods from the highest ordinal",
+        ),
     ));
 
     let accepted = request

@@ -130,6 +130,6 @@ pub fn has_node_of_its_own(snapshot: &Snapshot, rebinding: &Rebinding) -> bool {
         let mut claims = rebinding.claims.iter();
         claims.clone().all(|claim| can_mount(node, &claim.from))
             && !claims.all(|claim| can_mount(node, &claim.to))
-            && scheduling::conflicts(snapshot, set, node, &stopped).is_empty()
+            && scheduling::conflicts(snapshot, set, &[], node, &stopped).is_empty()
     })
 }

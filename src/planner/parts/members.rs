@@ -1,8 +1,8 @@
 //! Questions about one member that several commands ask.
 
-use crate::analyze::facts::{Row, scheduling};
+use crate::analyze::facts::Row;
 use crate::engine::MemberServer;
-use crate::model::{Known, Node, Objection, PodName, Role, Rule, Workload};
+use crate::model::{Known, Objection, PodName, Role, Rule};
 use crate::plan::ObjectRef;
 use crate::planner::Situation;
 
@@ -54,20 +54,6 @@ pub(crate) fn replicas_of<'s>(
                     .shard_primary_of(&row.pod)
                     .is_some_and(|found| found == primary.pod))
     })
-}
-
-/// The reasons why a node cannot run a pod of a StatefulSet once the `leaving` members have
-/// stopped, apart from its volumes.
-pub(crate) fn scheduling_conflicts(
-    situation: &Situation<'_>,
-    set: &Workload,
-    node: &Node,
-    leaving: &[&PodName],
-) -> Vec<String> {
-    scheduling::conflicts(situation.snapshot, set, node, leaving)
-        .iter()
-        .map(ToString::to_string)
-        .collect()
 }
 
 /// Whether the controller creates the pod of a member whatever the state of the others is. Older

@@ -19,6 +19,7 @@ pub(super) mod helper;
 pub(super) mod hold;
 pub(super) mod members;
 pub(super) mod objections;
+pub(super) mod owner;
 pub(super) mod pooler;
 pub(super) mod rejected_login;
 pub(super) mod rejoined;

@@ -1,5 +1,6 @@
 //! Reasons against a change that several commands share.
 
+use super::owner::{self, Touched};
 use crate::analyze::facts::Rollout;
 use crate::model::{
     ClaimPolicy, Code, Command, Finding, Known, Needs, Objection, ObjectionKind, PodName, Resource,
@@ -117,7 +118,7 @@ pub(crate) fn node_off_unconfirmed(node: &str, pod: &str, rule: &str) -> Objecti
     Rule::NodeOff
         .unknown(reason)
         .requirement(rule)
-        .fix("power it off, and confirm this with --allow node-off")
+        .fix("power it off")
 }
 
 /// Refuses unless the primary, or the other peers together, are known to have all data.
@@ -210,48 +211,6 @@ pub(crate) fn check_other_copies(situation: &Situation<'_>, name: &PodName) -> O
     )
 }
 
-/// Refuses a StatefulSet that an operator would change back. `field` returns the place of the
-/// `setting` in its resource.
-pub(crate) fn check_operator(
-    situation: &Situation<'_>,
-    setting: &str,
-    field: fn(&crate::analyze::facts::Owner) -> Option<String>,
-) -> Option<Objection> {
-    let owner = situation
-        .database
-        .head
-        .owner
-        .as_ref()
-        .filter(|owner| owner.reverts && !owner.is_gitops)?;
-    let objection = Rule::Owner
-        .permanent(format!("managed by {} ({})", owner.title, owner.by))
-        .requirement(format!("the operator sets {setting}"));
-    Some(objection.fix(format!(
-        "change {}",
-        field(owner).unwrap_or_else(|| format!("{setting} in the operator's resource"))
-    )))
-}
-
-/// Refuses if Argo CD or Flux would revert the StatefulSet, with this `risk`.
-pub(crate) fn check_gitops(situation: &Situation<'_>, risk: &str) -> Option<Objection> {
-    let owner = situation
-        .database
-        .head
-        .owner
-        .as_ref()
-        .filter(|owner| owner.reverts && owner.is_gitops)?;
-    let hint = format!(
-        "suspend its synchronization until {} has the new values",
-        owner.instead.as_deref().unwrap_or("its source")
-    );
-    Some(
-        Rule::Gitops
-            .permanent(format!("managed by {} ({})", owner.title, owner.by))
-            .requirement(risk)
-            .fix(hint),
-    )
-}
-
 /// Refuses while pods differ from their template, or that is not known yet.
 pub(crate) fn check_revision(situation: &Situation<'_>) -> Option<Objection> {
     if let Some(rollout) = check_rollout(situation) {
@@ -268,9 +227,11 @@ pub(crate) fn check_revision(situation: &Situation<'_>) -> Option<Objection> {
 /// The reasons against any recreation of the StatefulSet.
 pub(crate) fn check_recreatable(situation: &Situation<'_>) -> Vec<Objection> {
     let mut objections = Vec::from_iter(check_revision(situation));
-    objections.extend(check_gitops(
+    objections.extend(owner::check(
         situation,
-        "with the old template it may replace the StatefulSet together with its pods",
+        Touched::Manifest(
+            "with the old template it may replace the StatefulSet together with its pods",
+        ),
     ));
     if situation.workload.when_scaled == ClaimPolicy::Delete {
         let risk = "a tool that creates the StatefulSet meanwhile, with fewer replicas or none \

@@ -4,6 +4,7 @@
 pub(super) mod checks;
 pub(super) mod in_effect;
 mod replaced;
+pub(super) mod requests;
 pub(super) mod scope;
 pub(super) mod undo;
 pub(super) mod waits;

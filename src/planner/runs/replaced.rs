@@ -32,7 +32,7 @@ impl InEffect<'_> {
 
     /// Removes the commands from an undo that would revert settings on the deleted volumes of a
     /// replica, and names them.
-    pub fn omit_replaced_replicas(&self, undo: &mut Plan) {
+    pub fn without_replaced_replicas(&self, mut undo: Plan) -> Plan {
         for phase in &mut undo.phases {
             phase.steps.retain(|step| {
                 if !only_asks_members(&step.effect) {
@@ -51,6 +51,7 @@ impl InEffect<'_> {
             });
         }
         undo.phases.retain(|phase| !phase.steps.is_empty());
+        undo
     }
 
     /// A primary never counts: an undo must not seem to restore one that has lost its data.

@@ -338,6 +338,7 @@ pub(crate) fn row(set: &str, ordinal: u32) -> Row {
     Row {
         ordinal,
         wanted: true,
+        pdbs: Vec::new(),
         pod: PodName(pod.clone()),
         state: PodState::Ready,
         role: Known::Value(Role::Replica),

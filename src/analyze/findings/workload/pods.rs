@@ -186,13 +186,16 @@ fn check_not_ready<'a>(
     }
     let is_node_down =
         ordinal.node.is_none() && evidence::is_node_reported_down(context.index, pod);
+    let failure = if !is_node_down && ordinal.fails_readiness_probe() {
+        evidence::probe_failure(context.index, pod, &["Readiness", "Startup"])
+    } else {
+        None
+    };
+    let is_from_event = failure.is_some();
     let why = if is_node_down {
         NODE_REPORTED_DOWN.to_owned()
     } else {
-        let failure = evidence::probe_failure(context.index, pod, &["Readiness", "Startup"]);
-        failure
-            .filter(|_| ordinal.fails_readiness_probe())
-            .unwrap_or_else(|| why.to_owned())
+        failure.unwrap_or_else(|| why.to_owned())
     };
     let finding = Finding::new(
         Severity::Warning,
@@ -202,9 +205,12 @@ fn check_not_ready<'a>(
     )
     .evidence(why);
     Some(
-        finding
-            .variant(is_node_down.then_some(Variant::NodeReportedDown))
-            .next(context.read(Verb::Describe, "pod {}", &[&ordinal.name])),
+        Finding {
+            is_from_event,
+            ..finding
+        }
+        .variant(is_node_down.then_some(Variant::NodeReportedDown))
+        .next(context.read(Verb::Describe, "pod {}", &[&ordinal.name])),
     )
 }
 
@@ -266,6 +272,11 @@ fn check_restart_loop<'a>(
         &ordinal.name,
         predicate,
     );
+    let is_from_event = variant.is_some() && !evidence::has_exited(context.index, pod, container);
+    let finding = Finding {
+        is_from_event,
+        ..finding
+    };
     Some(finding.variant(variant).evidence(evidence).next(logs))
 }
 

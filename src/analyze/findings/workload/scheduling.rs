@@ -61,10 +61,15 @@ pub(super) fn explain(
         ));
     }
     (usable.len() <= MAX_NODES).then_some(())?;
+    let mounted = ordinal
+        .claims
+        .iter()
+        .filter_map(|pvc| pvc.volume)
+        .collect_vec();
     let judged = usable.iter().map(|node| {
         (
             *node,
-            scheduling::conflicts(index.snapshot(), set, node, &[&ordinal.name]),
+            scheduling::conflicts(index.snapshot(), set, &mounted, node, &[&ordinal.name]),
         )
     });
     let judged = judged
@@ -129,10 +134,13 @@ fn cause(ordinal: &OrdinalContext<'_>, predicate: &str) -> Finding {
 fn effort(conflicts: &[Conflict<'_>]) -> usize {
     let of_one = |conflict: &Conflict<'_>| match conflict {
         Conflict::Taint(taint) if taint.key.starts_with("node-role.kubernetes.io/") => 8,
-        Conflict::AntiAffinity { .. } | Conflict::Deleting => 4,
+        Conflict::AntiAffinity { .. }
+        | Conflict::Deleting
+        | Conflict::Pinned(_)
+        | Conflict::NoDriver(_) => 4,
         // A selector says where the owner wants the pod.
         Conflict::NotSelected => 3,
-        Conflict::Taint(_) | Conflict::TooSmall(_) => 2,
+        Conflict::Taint(_) | Conflict::TooSmall(_) | Conflict::VolumeLimit { .. } => 2,
         Conflict::NotReady | Conflict::Cordoned => 1,
     };
     conflicts.iter().map(of_one).sum()
@@ -216,7 +224,16 @@ fn remedies(
                 describe(),
             ),
             // Without the rule, copies would share a node.
-            Conflict::AntiAffinity { .. } | Conflict::Deleting => return None,
+            Conflict::VolumeLimit { .. } => Remedy::new(
+                format!("move other pods with volumes off {name}"),
+                describe(),
+            ),
+            Conflict::NoDriver(_) => {
+                Remedy::new(format!("start the CSI driver on {name}"), describe())
+            }
+            Conflict::AntiAffinity { .. } | Conflict::Deleting | Conflict::Pinned(_) => {
+                return None;
+            }
         })
     };
     let mut found: Vec<Remedy> = conflicts

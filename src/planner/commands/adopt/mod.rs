@@ -11,7 +11,6 @@ mod replicas;
 mod steps;
 mod suggestion;
 
-use super::migrate::check_owner;
 use crate::engine::data_directory::DataFormat;
 use crate::engines;
 use crate::model::{
@@ -21,6 +20,7 @@ use crate::model::{
 use crate::phrase::{few, kubectl, text};
 use crate::plan::ObjectRef;
 use crate::planner::parts::access;
+use crate::planner::parts::owner::{self, Touched};
 use crate::planner::{Refusal, Situation};
 pub use login::login_fix;
 pub(in crate::planner) use replicas::ReplicaUndo;
@@ -191,7 +191,7 @@ impl<'a> Planning<'a> {
         let situation = self.situation;
         let request = self.request;
         let member = &request.member;
-        let mut found = Vec::from_iter(check_owner(situation));
+        let mut found = Vec::from_iter(owner::check(situation, Touched::Placement));
         if self.format == DataFormat::Files {
             found.extend(self.check_other_members());
         } else {

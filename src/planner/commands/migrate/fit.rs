@@ -1,14 +1,12 @@
-//! Approximates the scheduler: finds the nodes that could run a member with the volumes that are
-//! not copied.
+//! The nodes that could run a migrated member, with the volumes that are not copied.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use super::{MemberVolume, MemberVolumes, target};
-use crate::analyze::volume_nodes_hint;
-use crate::model::{Claim, CsiDriver, Node, Objection, PodName, Rule};
+use super::{MemberVolumes, target};
+use crate::analyze::facts::scheduling::conflicts;
+use crate::model::{Node, Objection, PodName, Rule, Volume};
 use crate::phrase::{Text, few, kubectl, text};
 use crate::planner::Situation;
-use crate::planner::parts::members::scheduling_conflicts;
 
 /// The nodes that could run the member.
 pub(super) fn candidates<'a>(
@@ -151,119 +149,23 @@ pub(super) fn rejection_reasons(
     member: &MemberVolumes<'_>,
     node: &Node,
 ) -> Vec<String> {
-    let mut reasons = scheduling_conflicts(situation, situation.workload, node, &[&member.row.pod]);
-    reasons.extend(volume_conflicts(situation, member, node));
-    reasons
-}
-
-/// The reasons why the volumes that are not copied cannot be used on a node. The pod may have PVCs
-/// besides those of the templates.
-fn volume_conflicts(
-    situation: &Situation<'_>,
-    member: &MemberVolumes<'_>,
-    node: &Node,
-) -> Vec<String> {
-    let pod_claims = situation
-        .pod(&member.row.pod)
-        .map(|pod| pod.claims.as_slice())
-        .unwrap_or_default();
-    let affinity_conflict = |claim: &Claim| {
-        let volume = situation
-            .snapshot
-            .volumes
-            .iter()
-            .find(|volume| volume.belongs_to(claim))?;
-        let nodes = volume_nodes_hint(volume, node)?;
-        Some(format!(
-            "cannot use pv/{} of pvc/{}, which is pinned to {nodes}",
-            volume.meta.name, claim.meta.name
-        ))
+    let is_copied = |volume: &&Volume| {
+        let mut own = member.volumes.iter();
+        own.any(|own| own.is_replaced && own.volume.meta.uid == volume.meta.uid)
     };
-    let is_kept = |claim: &&Claim| match member
-        .volumes
-        .iter()
-        .find(|volume| volume.claim.meta.uid == claim.meta.uid)
-    {
-        Some(volume) => !volume.is_replaced,
-        None => {
-            claim.meta.namespace == situation.workload.meta.namespace
-                && pod_claims.iter().any(|(_, name)| name.0 == claim.meta.name)
-        }
-    };
-    let mut reasons: Vec<String> = situation
-        .snapshot
-        .claims
-        .iter()
-        .filter(is_kept)
-        .filter_map(affinity_conflict)
-        .collect();
-    let drivers: BTreeSet<&str> = member
-        .reattached()
-        .filter_map(|member_volume| driver(situation, member, member_volume))
-        .collect();
-    reasons.extend(
-        drivers
-            .into_iter()
-            .filter_map(|driver| driver_conflict(situation, member, node, driver)),
-    );
-    reasons
-}
-
-/// The driver that attaches or mounts a volume; `None` if Kubernetes itself does.
-fn driver<'s>(
-    situation: &'s Situation<'_>,
-    member: &MemberVolumes<'s>,
-    volume: &'s MemberVolume<'_>,
-) -> Option<&'s str> {
-    match member.attachment(situation, volume) {
-        Some(attachment) => Some(&attachment.driver),
-        None => volume.volume.driver(),
-    }
-}
-
-/// Why a driver cannot attach the member's volumes to a node.
-/// <https://kubernetes.io/docs/concepts/storage/storage-limits/>
-fn driver_conflict(
-    situation: &Situation<'_>,
-    member: &MemberVolumes<'_>,
-    node: &Node,
-    name: &str,
-) -> Option<String> {
-    let snapshot = situation.snapshot;
-    let drivers = snapshot
-        .csi_nodes
-        .iter()
-        .find(|csi_node| csi_node.meta.name == node.meta.name)
-        .map(|csi_node| &csi_node.drivers);
-    let Some(CsiDriver { limit, .. }) = drivers
-        .into_iter()
-        .flatten()
-        .find(|driver| driver.name == name)
-    else {
-        return Some(format!("no CSI driver {name}"));
-    };
-
-    let limit = usize::try_from((*limit)?).ok()?;
-    let attached: Vec<_> = snapshot
-        .attachments
-        .iter()
-        .filter(|attachment| attachment.driver == name && attachment.node == node.name())
-        .collect();
-    let needs_attaching = |volume: &&MemberVolume<'_>| {
-        driver(situation, member, volume) == Some(name)
-            && !attached
-                .iter()
-                .any(|attachment| attachment.volume.as_ref() == Some(&volume.volume.name()))
-    };
-    let more = member.reattached().filter(needs_attaching).count();
-    if attached.len() + more <= limit {
-        return None;
-    }
-
-    Some(format!(
-        "volume limit of {name} reached ({} of {limit} attached)",
-        attached.len()
-    ))
+    let pod = &member.row.pod;
+    let mut volumes = situation.mounted_volumes(pod);
+    volumes.retain(|volume| !is_copied(volume));
+    conflicts(
+        situation.snapshot,
+        situation.workload,
+        &volumes,
+        node,
+        &[pod],
+    )
+    .iter()
+    .map(ToString::to_string)
+    .collect()
 }
 
 /// A note that the scheduler chooses the node.

@@ -42,7 +42,7 @@ use crate::planner::{Refusal, START_TIMEOUT, Situation};
 pub(in crate::planner) use cleanup::check_node_stable;
 pub use cleanup::{Cleanup, cleanup, members_with_leftovers};
 use objections::MoveKind;
-pub(in crate::planner) use objections::{check_owner, recheck};
+pub(in crate::planner) use objections::recheck;
 pub(in crate::planner) use recovery::are_new_volumes_unused;
 pub use recovery::migration_state;
 pub use switchover::successor;
@@ -199,7 +199,13 @@ pub fn migrate(
         cleanup_notes.extend(stays_cordoned_note(&member));
     }
 
-    let notes = [retained_notes, notes].concat();
+    let mut notes = [retained_notes, notes].concat();
+    if request.volume.is_some() {
+        notes.push(text!(
+            "the same command for {} changes the other members, and then the template",
+            situation.workload.meta.name
+        ));
+    }
     let is_measured = !work.once_flushed.is_empty();
     let plan = Plan {
         summary: Summary {

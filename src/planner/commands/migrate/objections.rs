@@ -2,11 +2,12 @@
 
 use super::{Destination, MemberVolumes, claims, fit, rebuild, switchover, target, unreachable};
 use crate::analyze::facts::PodState;
-use crate::model::{Code, NodeName, Objection, Pdb, Pod, PodName, Rule};
+use crate::model::{Code, NodeName, Objection, Pod, PodName, Rule};
 use crate::phrase::{kubectl, text};
 use crate::plan::{Check, Goal, Plan, PodIs, Stage};
 use crate::planner::Situation;
 use crate::planner::parts::objections::{check_autoscalers, check_not_deleting, check_rollout};
+use crate::planner::parts::owner::{self, Touched};
 use crate::planner::parts::stop::{Disruption, applies_once_prepared, may_stop};
 
 /// The properties of a migration that select its checks.
@@ -45,7 +46,7 @@ pub(super) fn objections(
 ) -> Vec<Objection> {
     let mut objections = Vec::new();
     objections.extend(check_not_deleting(situation));
-    objections.extend(check_owner(situation));
+    objections.extend(owner::check(situation, Touched::Placement));
     objections.extend(check_autoscalers(
         situation,
         "the StatefulSet must not be scaled during the migration",
@@ -166,23 +167,6 @@ pub(in crate::planner) fn recheck(
     }
 }
 
-pub(in crate::planner) fn check_owner(situation: &Situation<'_>) -> Option<Objection> {
-    let owner = situation
-        .database
-        .head
-        .owner
-        .as_ref()
-        .filter(|owner| owner.reverts && !owner.is_gitops)?;
-    Some(
-        Rule::Operator
-            .permanent(format!("managed by {} ({})", owner.title, owner.by))
-            .requirement(
-                "an operator has its own procedure for moving members, and may react while the pod \
-                 is down",
-            ),
-    )
-}
-
 /// Only the cordon keeps a member that takes all its volumes along off its old node.
 fn check_tolerations(
     situation: &Situation<'_>,
@@ -222,12 +206,7 @@ fn check_ready(member: &MemberVolumes<'_>) -> Option<Objection> {
 /// <https://kubernetes.io/docs/tasks/run-application/configure-pdb/#unhealthy-pod-eviction-policy>
 fn check_pdbs(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Option<Objection> {
     let set = situation.workload;
-    let covers_pods = |pdb: &&Pdb| {
-        pdb.meta.namespace == set.meta.namespace
-            && pdb.has_selector
-            && pdb.selector.matches(&set.template.labels)
-    };
-    let pdbs: Vec<&Pdb> = situation.snapshot.pdbs.iter().filter(covers_pods).collect();
+    let pdbs = situation.pdbs_of(&member.row.pod);
     let is_unready = situation
         .pod(&member.row.pod)
         .is_some_and(|pod| pod.phase == "Running" && !pod.is_ready());

@@ -5,18 +5,28 @@ use crate::analyze::facts::Row;
 use crate::model::{Overrides, PodName, Rule};
 use crate::phrase::{Text, kubectl, text};
 use crate::planner::Situation;
-use crate::planner::commands::promote::{Promote, candidates};
+use crate::planner::commands::promote::{Promote, successors};
 use crate::planner::parts::fixed_primary::why_primary_stays;
 use crate::planner::parts::members::replicas_of;
 use crate::planner::parts::stop::{Disruption, may_stop};
 
-/// The best candidate of `switchover`, which expects `member` as the primary.
-/// `None` if that member is no primary, or if it can only be migrated as the primary.
+impl Migrate {
+    /// The request for the switchover from a member.
+    pub fn switchover(&self, from: &PodName) -> Promote {
+        Promote {
+            expected: Some(from.clone()),
+            overrides: self.overrides.clone(),
+            ..Promote::default()
+        }
+    }
+}
+
+/// The member that is promoted before the migration of `member`. `None` if that is no primary, or
+/// if it can only be migrated as the primary.
 pub fn successor(
     situation: &Situation<'_>,
     member: &PodName,
     request: &Migrate,
-    switchover: &Promote,
 ) -> Option<PodName> {
     if request.overrides.allows(Rule::Primary) {
         return None;
@@ -27,13 +37,12 @@ pub fn successor(
     // An elected leader has no replicas of its own, and moves without a switchover.
     replicas_of(situation, primary).next()?;
 
-    let mut found = candidates(situation, switchover).ok()?;
-    found.retain(|candidate| {
+    let switchover = request.switchover(member);
+    let found = successors(situation, primary, &switchover, Some(node), None).ok()?;
+    let best = found.into_iter().find(|candidate| {
         candidate.is_eligible() && is_dispensable(situation, &candidate.row, &request.overrides)
     });
-    // The node is about to be cordoned, so a primary on it is the last choice.
-    found.sort_by_key(|candidate| candidate.row.node.as_ref() == Some(node));
-    Some(found.into_iter().next()?.row.pod)
+    Some(best?.row.pod)
 }
 
 /// Whether the primary can do without `replica`. The migrated member takes its place, so a

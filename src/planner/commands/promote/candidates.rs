@@ -1,12 +1,15 @@
 //! The members that could replace the primary, each with the reasons against it.
 
+use itertools::Itertools;
+
 use super::{Method, Promote, checks, full_volume, refusal, transfer};
 use crate::analyze::facts::{PodState, Row};
 use crate::model::{
-    Code, DATABASE_ANNOTATION, Known, Objection, ObjectionKind, Pod, PodName, Role, Rule, Severity,
-    SyncState, entry_names,
+    Code, DATABASE_ANNOTATION, Known, NodeName, Objection, ObjectionKind, Pod, PodName, Role, Rule,
+    Severity, SyncState, entry_names,
 };
 use crate::phrase::{bytes, few, kubectl, text};
+use crate::planner::parts::members::replicas_of;
 use crate::planner::{Refusal, Situation};
 
 /// A replica, and whether it can be promoted.
@@ -89,6 +92,39 @@ pub fn candidates(situation: &Situation<'_>, request: &Promote) -> Result<Vec<Ca
     Ok(found)
 }
 
+/// The candidates for a `primary` that another command must stop, the best one first. One on the
+/// `closing` node comes after the others. `cured` is a rule that the command satisfies before.
+///
+/// The order ignores the lag, which changes constantly. A low ordinal is preferred, because a later
+/// rollout by the controller begins with the highest.
+pub(in crate::planner) fn successors(
+    situation: &Situation<'_>,
+    primary: &Row,
+    switchover: &Promote,
+    closing: Option<&NodeName>,
+    cured: Option<Rule>,
+) -> Result<Vec<Candidate>, Refusal> {
+    let mut found = candidates(situation, switchover)?;
+    if situation.is_sharded() {
+        found.retain(|one| replicas_of(situation, primary).any(|row| row.pod == one.row.pod));
+    }
+    for candidate in &mut found {
+        candidate.objections.retain(|one| Some(one.rule) != cured);
+    }
+    found.sort_by_key(|candidate| {
+        let row = &candidate.row;
+        let is_closed_out = closing.is_some() && row.node.as_ref() == closing;
+        let (is_asynchronous, _lag, ordinal) = rank(row);
+        (
+            !candidate.is_eligible(),
+            is_closed_out,
+            is_asynchronous,
+            ordinal,
+        )
+    });
+    Ok(found)
+}
+
 fn objections(situation: &Situation<'_>, to: &PodName, request: &Promote) -> Vec<Objection> {
     let method = match Method::for_candidate(situation, to, request) {
         Ok(method) => method,
@@ -150,6 +186,41 @@ pub(super) fn rank(row: &Row) -> (bool, u64, u32) {
         lag_bytes.copied().unwrap_or(u64::MAX),
         row.ordinal,
     )
+}
+
+/// The refusal if no member can be promoted.
+pub fn no_candidate_refusal(situation: &Situation<'_>, found: &[Candidate]) -> Refusal {
+    // One candidate is enough, so the final objections to another one must not hide its fixes.
+    let mut shown: Vec<&Candidate> = found
+        .iter()
+        .filter(|candidate| !candidate.is_ruled_out())
+        .collect();
+    if shown.is_empty() {
+        shown.extend(found);
+    }
+
+    // Candidates that fail for the same reasons would repeat a whole paragraph with their name.
+    let distinct = shown.into_iter().unique_by(|candidate| {
+        let objections = candidate.objections.iter();
+        objections
+            .filter(|objection| objection.rule != Rule::OwnPod || objection.fix.is_some())
+            .map(|objection| objection.reason.clone())
+            .collect::<Vec<_>>()
+    });
+
+    let mut objections = Vec::new();
+    for objection in distinct.flat_map(|candidate| &candidate.objections) {
+        if !objections.contains(objection) {
+            objections.push(objection.clone());
+        }
+    }
+    if found.is_empty() {
+        objections.push(no_replica(situation));
+    }
+    Refusal {
+        operation: format!("{}: no member can be promoted", situation.display()),
+        objections,
+    }
 }
 
 /// Why a database has no candidate at all.

@@ -5,6 +5,7 @@ use crate::analyze::facts::Rollout;
 use crate::model::{Known, Objection, PodName, Resource, Role, Rule};
 use crate::phrase::{Text, kubectl, list, text};
 use crate::planner::Situation;
+use crate::planner::parts::owner::{self, Touched};
 use crate::planner::parts::{access, role_reset};
 
 /// The checks that do not depend on roles.
@@ -285,19 +286,15 @@ pub(super) fn check_roles_known(situation: &Situation<'_>, except: &[PodName]) -
 }
 
 fn check_owner(situation: &Situation<'_>) -> Option<Objection> {
-    let owner = situation.database.head.owner.as_ref()?;
-    let switch = owner.switch.as_ref()?;
     // Patroni itself decides who is the primary, also if an operator created the StatefulSet.
     if let Some(promoter) = &situation.engine.promoter
         && (promoter.manager.overrules_operator)(situation.workload)
     {
         return None;
     }
-    Some(
-        Rule::Owner
-            .permanent(format!("managed by {} ({})", owner.title, owner.by))
-            .requirement("the operator would revert the roles, or create a second primary")
-            .fix(fill_in(situation, switch)),
+    owner::check(
+        situation,
+        Touched::Roles(&|switch| fill_in(situation, switch)),
     )
 }
 

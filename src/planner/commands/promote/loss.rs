@@ -100,7 +100,7 @@ pub(super) fn announce(
                 Rule::NodeOff
                     .unknown(why)
                     .requirement("a primary that still runs accepts writes from connected clients")
-                    .fix("make sure that it has stopped, and confirm this with --allow node-off"),
+                    .fix("make sure that it has stopped"),
             );
         }
     }

@@ -34,7 +34,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 
-pub use self::candidates::{Candidate, candidates, no_replica};
+pub(in crate::planner) use self::candidates::successors;
+pub use self::candidates::{Candidate, candidates, no_candidate_refusal, no_replica};
 pub use self::loss::measure_data_loss;
 pub use self::method::{Choice, Method, choose_method};
 use crate::engine::{AcceptedLoss, SwitchoverPath};

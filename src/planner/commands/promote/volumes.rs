@@ -4,6 +4,7 @@
 use std::path::Path;
 
 use super::{Promote, capacity};
+use crate::analyze::facts::scheduling::conflicts;
 use crate::model::{
     Claim, Node, NodeName, Objection, PodName, RELOCATION_TAINT, Rule, Volume, Workload,
 };
@@ -12,7 +13,6 @@ use crate::plan::{DownMember, Effect, ObjectRef, Rebinding, ReboundClaim, Step, 
 use crate::planner::Situation;
 use crate::planner::parts::access;
 use crate::planner::parts::fence::REQUEST_TIMEOUT;
-use crate::planner::parts::members::scheduling_conflicts;
 
 /// The volumes that two members exchange, and why.
 pub(in crate::planner) struct VolumeExchange<'a> {
@@ -261,7 +261,7 @@ impl<'a> VolumeExchange<'a> {
             |node: &&Node| volumes.iter().all(|volume| volume.is_accessible_from(node));
         let mut reasons = Vec::new();
         for node in nodes.iter().filter(reaches_volumes) {
-            match scheduling_conflicts(situation, set, node, &stopped).as_slice() {
+            match conflicts(situation.snapshot, set, &volumes, node, &stopped).as_slice() {
                 [] => return None,
                 [why, ..] => reasons.push(format!("node/{}: {why}", node.meta.name)),
             }

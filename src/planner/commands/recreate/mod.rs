@@ -5,11 +5,13 @@
 
 mod restart;
 mod selectors;
+mod upgrade;
 
 use jiff::Timestamp;
 
+pub use self::upgrade::NO_ROLLBACK;
 use super::restart::Restart;
-use crate::analyze::diff::needs_new_labels;
+use crate::analyze::diff::{self, needs_new_labels};
 use crate::model::{
     Accepted, ClaimPolicy, ClaimTemplate, Labels, Manifests, Objection, Overrides, Resource, Rule,
     Selector, SetSpec, Workload, label_changes, renamed_templates,
@@ -21,8 +23,9 @@ use crate::plan::{
     Step, Summary, Undo,
 };
 use crate::planner::parts::objections::{
-    check_not_deleting, check_operator, check_recreatable, check_required_reads,
+    check_not_deleting, check_recreatable, check_required_reads,
 };
+use crate::planner::parts::owner::{self, Touched};
 use crate::planner::{CONTROLLER_TIMEOUT, Refusal, Situation};
 
 /// The request of `recreate` for one StatefulSet.
@@ -96,7 +99,10 @@ pub fn decide(situation: &Situation<'_>, request: &Recreate<'_>) -> Result<Decis
     let unread = situation.snapshot.gap(Resource::Services);
     found.extend(unread.map(|gap| Rule::NotRead.unknown(gap.to_string())));
     found.extend(check_not_deleting(situation));
-    found.extend(check_operator(situation, "the StatefulSet", |_| None));
+    found.extend(owner::check(
+        situation,
+        Touched::Setting("the StatefulSet", |_| None),
+    ));
     found.extend(check_recreatable(situation));
     found.extend(check_competitors(request.competitors));
     found.extend(check_templates(situation, new, &change));
@@ -131,9 +137,21 @@ impl Decision {
         self,
         situation: &Situation<'_>,
         recreation: &Recreation,
+        upgrade: &diff::Input<'_>,
         id: RunId,
         now: Timestamp,
     ) -> Plan {
+        let old = situation.workload;
+        let mut notes = self.notes;
+        if let Some((new, _)) = upgrade.manifests.set(&old.meta.name) {
+            notes.push(upgrade::rollback_note(situation.snapshot, old, new));
+        }
+        notes.extend(upgrade::remaining_dangers(
+            upgrade,
+            old,
+            !self.change.renamed.is_empty(),
+        ));
+
         let mut plan = plan(situation, recreation, id, now);
         let clients = if self.restart.is_some() {
             "the pods keep running at first; a restart by roles follows, and is shown then"
@@ -144,7 +162,7 @@ impl Decision {
         Plan {
             part_of: self.restart.map(Sequence::Rolling),
             accepted: self.accepted,
-            interim_notes: self.notes,
+            interim_notes: notes,
             unverified: self.unverified,
             ..plan
         }

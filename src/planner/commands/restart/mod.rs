@@ -13,16 +13,16 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 
-use super::promote::{Promote, candidates};
+use super::promote::{Promote, successors};
 use crate::analyze::facts::{PodState, Row};
 use crate::model::{
     Accepted, Objection, ObjectionKind, Overrides, PodManagement, PodName, Resource, Role, Rule,
-    SyncState,
 };
 use crate::plan::{ObjectRef, Plan, RestartKind, Revert, RollingRestart, RunId};
 use crate::planner::parts::fixed_primary::why_primary_stays;
 use crate::planner::parts::members::{is_primary, replicas_of};
 use crate::planner::parts::objections::check_not_deleting;
+use crate::planner::parts::owner::{self, Touched};
 use crate::planner::parts::stop::{Disruption, may_stop};
 use crate::planner::{Refusal, Situation};
 pub use cost::{Cost, cost_of_actions};
@@ -516,31 +516,12 @@ fn database_objections(situation: &Situation<'_>, restart: &Restart) -> Vec<Obje
 }
 
 fn check_operator(situation: &Situation<'_>, restart: &Restart) -> Option<Objection> {
-    let mut owners = situation
-        .sets
-        .iter()
-        .filter_map(|(_, head)| head.owner.as_ref());
-    let owner = owners.find(|owner| owner.reverts && !owner.is_gitops)?;
-    let reason = format!("managed by {} ({})", owner.title, owner.by);
-    let objection = Rule::Owner
-        .permanent(reason)
-        .requirement("the operator restarts its members");
-
-    Some(if restart.rolling.kind.is_rollout() {
-        objection.fix(
-            "change the template through the operator's resource; the operator then replaces the \
-             pods",
-        )
+    let touched = if restart.rolling.kind.is_rollout() {
+        Touched::Template
     } else {
-        objection
-            .fix(
-                owner
-                    .restart
-                    .clone()
-                    .unwrap_or_else(|| "use the restart of the operator".into()),
-            )
-            .under(Rule::Operator)
-    })
+        Touched::Pods
+    };
+    owner::check(situation, touched)
 }
 
 /// Chooses the candidate for the switchover from a member; `None` if it needs none, or none is
@@ -567,7 +548,9 @@ fn switchover(
     }
 
     let own = situation.of_set(situation.set_of(row.pod.as_str()))?;
-    let mut found = match candidates(&own, &restart.switchover(&row.pod)) {
+    // The replicas get their larger volumes before the switchover.
+    let cured = restart.rolling.storage.is_some().then_some(Rule::FreeSpace);
+    let found = match successors(&own, row, &restart.switchover(&row.pod), None, cured) {
         Ok(found) => found,
         // The rollout freeze ends the rollout of the controller.
         Err(refusal)
@@ -580,33 +563,6 @@ fn switchover(
         }
         Err(refusal) => return Some(Err(refusal.objections)),
     };
-    found.retain(|candidate| {
-        replicas_of(situation, row).any(|replica| replica.pod == candidate.row.pod)
-    });
-
-    // The replicas get their larger volumes before the switchover.
-    if restart.rolling.storage.is_some() {
-        for candidate in &mut found {
-            candidate
-                .objections
-                .retain(|objection| objection.rule != Rule::FreeSpace);
-        }
-    }
-
-    // The order ignores the lag, which changes constantly. A low ordinal is preferred, because a
-    // later rollout by the controller begins with the highest.
-    found.sort_by_key(|candidate| {
-        let is_synchronous = matches!(
-            candidate.row.sync,
-            Some(SyncState::Sync | SyncState::Quorum)
-        );
-        (
-            !candidate.is_eligible(),
-            !is_synchronous,
-            candidate.row.ordinal,
-        )
-    });
-
     let best = found.into_iter().next()?;
     if !best.is_eligible() {
         return Some(Err(best.objections));

@@ -1,6 +1,8 @@
 //! Reasons to refuse a smaller StatefulSet: its controllers, its pods, and the roles and the disk
 //! space of the members that remain.
 
+use itertools::Itertools;
+
 use crate::analyze::facts::{PodState, Row, RowClaim};
 use crate::analyze::{find_diverged, is_for_primary};
 use crate::engine::Removal;
@@ -14,6 +16,7 @@ use crate::planner::parts::fixed_primary;
 use crate::planner::parts::objections::{
     check_autoscalers, check_not_deleting, check_required_reads, check_rollout,
 };
+use crate::planner::parts::owner::{self, Touched};
 use crate::planner::parts::role_reset::start_script;
 
 /// Refusals because of roles if only the first `replicas` ordinals remain.
@@ -441,7 +444,7 @@ pub(in crate::planner) fn scale_down_objections(
     let mut found = Vec::new();
     found.extend(check_not_deleting(situation));
     found.extend(check_required_reads(situation));
-    found.extend(check_owner(situation));
+    found.extend(owner::check(situation, Touched::Replicas));
     found.extend(check_autoscalers(
         situation,
         "an autoscaler would scale the StatefulSet again",
@@ -526,31 +529,6 @@ pub(in crate::planner) fn check_retention_policy(situation: &Situation<'_>) -> O
     )
 }
 
-fn check_owner(situation: &Situation<'_>) -> Option<Objection> {
-    let owner = situation
-        .database
-        .head
-        .owner
-        .as_ref()
-        .filter(|owner| owner.reverts)?;
-    let objection = Rule::Owner
-        .permanent(format!("managed by {} ({})", owner.title, owner.by))
-        .requirement("a change of the replicas would be reverted");
-    let objection = match &owner.instead {
-        _ if owner.only_grows => objection.fix(format!(
-            "{} can only add members: create a new, smaller cluster instead",
-            owner.title
-        )),
-        Some(instead) => objection.fix(format!("change {instead}")),
-        None => objection,
-    };
-    Some(if owner.is_gitops {
-        objection.under(Rule::Gitops)
-    } else {
-        objection
-    })
-}
-
 /// The remaining members must be ready, and no other pod may be terminating.
 fn check_pods(situation: &Situation<'_>, replicas: u32) -> Vec<Objection> {
     let not_ready = situation.remaining(replicas).filter_map(|row| {
@@ -615,41 +593,39 @@ fn check_pdbs(situation: &Situation<'_>, replicas: u32) -> Vec<Objection> {
         return vec![unknown];
     }
 
-    let covers_pods = |pdb: &&Pdb| {
-        pdb.meta.namespace == situation.workload.meta.namespace
-            && pdb.has_selector
-            && pdb.selector.matches(&situation.workload.template.labels)
+    let of_removed = situation
+        .removed(replicas)
+        .flat_map(|row| situation.pdbs_of(&row.pod));
+    of_removed
+        .unique_by(|pdb| &pdb.meta.name)
+        .filter_map(|pdb| check_pdb(situation, pdb, replicas))
+        .collect()
+}
+
+fn check_pdb(situation: &Situation<'_>, pdb: &Pdb, replicas: u32) -> Option<Objection> {
+    let name = &pdb.meta.name;
+    let covered = |rows: &mut dyn Iterator<Item = &Row>| {
+        let count = rows.filter(|row| row.pdbs.contains(name)).count();
+        u32::try_from(count).unwrap_or(u32::MAX)
     };
-    let violated = situation
-        .snapshot
-        .pdbs
-        .iter()
-        .filter(covers_pods)
-        .filter_map(|pdb| {
-            let other_pods = pdb
-                .expected_pods
-                .saturating_sub(situation.workload.replicas);
-            let remaining = replicas.saturating_add(other_pods);
-            let required = min_available_pods(pdb.min_available.as_deref()?, remaining)?;
-            let others = if other_pods == 0 {
-                String::new()
-            } else {
-                format!(", and the PDB covers {}", count(other_pods, "other pod"))
-            };
-            if required <= remaining {
-                return None;
-            }
-            Some(
-                Rule::PdbKept
-                    .permanent(format!("replicas would be {replicas}{others}"))
-                    .requirement(format!(
-                        "pdb/{} requires at least {required} healthy (minAvailable)",
-                        pdb.meta.name
-                    ))
-                    .fix(format!("lower minAvailable of pdb/{} first", pdb.meta.name)),
-            )
-        });
-    violated.collect()
+    let members = covered(&mut situation.database.rows.iter().filter(|row| row.wanted));
+    let removed = covered(&mut situation.removed(replicas));
+    let remaining = pdb.expected_pods.max(members).saturating_sub(removed);
+    let required = min_available_pods(pdb.min_available.as_deref()?, remaining)?;
+    if required <= remaining {
+        return None;
+    }
+
+    let mut reason = format!("replicas would be {replicas}");
+    if remaining != replicas {
+        reason = format!(
+            "{reason}, and the PDB would cover {}",
+            count(remaining, "pod")
+        );
+    }
+    let rule = format!("pdb/{name} requires at least {required} healthy (minAvailable)");
+    let objection = Rule::PdbKept.permanent(reason).requirement(rule);
+    Some(objection.fix(format!("lower minAvailable of pdb/{name} first")))
 }
 
 /// `minAvailable` as a number of pods. Percentages are rounded up, as the controller does.

@@ -1,4 +1,4 @@
-//! Effects, with the same conditions as in `execute/live.rs` and `cluster`.
+//! Effects, with the same conditions as in `execute/live` and `cluster`.
 
 use kubectl_stateful::execute::SendError;
 use kubectl_stateful::model::OUT_OF_SERVICE_TAINT;

@@ -3,7 +3,7 @@
 //! The [`World`] advances by one tick with every request. This module adds the journal, and faults
 //! of the process.
 //!
-//! Its effects repeat the conditions of `src/execute/live.rs`, so change both together.
+//! Its effects repeat the conditions of `src/execute/live`, so change both together.
 
 mod acts;
 mod effects;

@@ -1,7 +1,7 @@
 //! Members whose engine needs steps before and after their downtime.
 
 use super::reattach::network;
-use super::{cluster, situation, stages};
+use super::{cluster, stages};
 use crate::analyze::tests::build::TestCluster;
 use crate::model::{Answer, ProbeOutput};
 use crate::plan::{Check, Plan, RunId, Step, Undo};
@@ -41,7 +41,7 @@ fn plan_migration(mut cluster: TestCluster) -> Plan {
     let situation = Situation {
         engine,
         container: Some("search"),
-        ..situation(&cluster)
+        ..cluster.situation()
     };
     let id = RunId("20261121-093015-001".to_owned());
     migrate(

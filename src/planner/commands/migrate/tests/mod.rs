@@ -13,8 +13,8 @@ use crate::model::{
     Taint, Toleration, UpdateStrategy, Verdict,
 };
 use crate::plan::{Effect, Plan, RunId, Undo};
+use crate::planner::Refusal;
 use crate::planner::runs::checks;
-use crate::planner::{Refusal, Situation};
 
 /// A healthy cluster whose nodes could run each other's members.
 fn cluster(change: impl FnOnce(&mut TestCluster)) -> TestCluster {
@@ -36,21 +36,6 @@ fn cluster(change: impl FnOnce(&mut TestCluster)) -> TestCluster {
     })
 }
 
-fn situation(cluster: &TestCluster) -> Situation<'_> {
-    Situation {
-        snapshot: &cluster.snapshot,
-        workload: &cluster.snapshot.workloads[0],
-        sets: vec![(&cluster.snapshot.workloads[0], cluster.facts().head)],
-        database: cluster.facts(),
-        routes: crate::analyze::facts::route::Routes::default(),
-        nodes: crate::analyze::facts::NodeIndex::new(&cluster.snapshot.nodes),
-        topology: cluster.topology.clone(),
-        engine: crate::engines::by_name("postgres").expect("PostgreSQL"),
-        container: None,
-        max_lag_bytes: 16 << 20,
-    }
-}
-
 fn plan_cleanup(cluster: &TestCluster, member: &str) -> Result<Plan, Refusal> {
     let request = Cleanup {
         member: Some(member.into()),
@@ -58,7 +43,7 @@ fn plan_cleanup(cluster: &TestCluster, member: &str) -> Result<Plan, Refusal> {
         ..Cleanup::default()
     };
     cleanup(
-        &situation(cluster),
+        &cluster.situation(),
         &request,
         RunId("20261121-093015-001".to_owned()),
         cluster.snapshot.taken_at,
@@ -68,7 +53,7 @@ fn plan_cleanup(cluster: &TestCluster, member: &str) -> Result<Plan, Refusal> {
 fn plan_migration(cluster: &TestCluster, member: &str, request: &Migrate) -> Result<Plan, Refusal> {
     let id = RunId("20261121-093015-001".to_owned());
     migrate(
-        &situation(cluster),
+        &cluster.situation(),
         &PodName(member.to_owned()),
         request,
         id,
@@ -473,7 +458,7 @@ fn a_cordon_does_not_hide_that_the_other_replica_may_be_behind() {
 fn a_former_primary_does_not_return_to_its_volume_if_another_member_is_the_primary() {
     let cluster = cluster(|_| ());
     let mut plan = plan_migration(&cluster, "db-2", &Migrate::default()).unwrap();
-    let verdict = |plan: &Plan| checks::is_not_replaced(&situation(&cluster), plan, &"db-2".into());
+    let verdict = |plan: &Plan| checks::is_not_replaced(&cluster.situation(), plan, &"db-2".into());
     assert_eq!(
         verdict(&plan),
         Verdict::Passes,

@@ -2,7 +2,7 @@
 //! off.
 
 use super::reattach::{network, objection_messages};
-use super::{cluster, situation, stages};
+use super::{cluster, stages};
 use crate::analyze::tests::build::{Change, TestCluster, ago, mk_service};
 use crate::model::{Allow, HOLD_FINALIZER, Known, Overrides, PodName, Role, Rule, Verdict, WayOut};
 use crate::plan::{Check, Effect, Goal, JournalEntry, JournalEvent, Plan, Run, RunId, VolumeIs};
@@ -19,7 +19,7 @@ fn plan_with_engine(
 ) -> Result<Plan, Refusal> {
     let situation = Situation {
         engine: crate::engines::by_name(engine).expect("an engine"),
-        ..situation(cluster)
+        ..cluster.situation()
     };
     // Without the answers of its servers, only the template can make a member of Redis a replica.
     let overrides = Overrides::Given(Vec::from_iter(

@@ -12,8 +12,9 @@ use crate::phrase::{Text, few, kubectl, list, quantity, text};
 use crate::plan::{RestartKind, StorageChange};
 use crate::planner::Situation;
 use crate::planner::parts::objections::{
-    check_not_deleting, check_operator, check_recreatable, check_required_reads,
+    check_not_deleting, check_recreatable, check_required_reads,
 };
+use crate::planner::parts::owner::{self, Touched};
 pub(in crate::planner) use expansion::{has_grown, is_expanded, needs_remount, plan_expansion};
 pub(in crate::planner) use fit::own_usage;
 pub use fit::{check_fit, usage_probe};
@@ -173,9 +174,8 @@ pub(in crate::planner) fn outline(
             .is_some_and(|old| !storage.volume.is_met(old.size_bytes, old.class.as_ref()));
     let mut objections = check_required_reads(situation);
     objections.extend(check_not_deleting(situation));
-    objections.extend(check_operator(situation, "the volumes", |owner| {
-        owner.volumes.clone()
-    }));
+    let volumes = Touched::Setting("the volumes", |owner| owner.volumes.clone());
+    objections.extend(owner::check(situation, volumes));
     if is_expansion {
         objections.extend(expansion::objections(situation, storage));
     }

@@ -1,0 +1,37 @@
+//! `cleanup`
+
+use crate::cli::flags::{ChangeFlags, EngineFlags};
+use crate::failure::Failure;
+use crate::workflow::context::Context;
+use crate::workflow::operations::cleanup;
+use crate::workflow::runner;
+use crate::workflow::target::Name;
+
+/// Arguments of `cleanup`.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Examples:
+  # List the old volumes of db with their contents, ask once, and delete them
+  kubectl stateful cleanup db -n shop
+
+  # Only list them
+  kubectl stateful cleanup db --dry-run
+
+  # Delete only those of db-1
+  kubectl stateful cleanup db-1")]
+pub(in crate::cli) struct Args {
+    /// The database, a StatefulSet, or one of its pods
+    #[arg(value_name = "NAME|POD", required = true, num_args = 1..=2)]
+    names: Vec<String>,
+    #[command(flatten)]
+    engine: EngineFlags,
+    #[command(flatten)]
+    change: ChangeFlags,
+}
+
+pub(super) async fn run(args: Args, context: &Context) -> Result<(), Failure> {
+    let settings = args.change.settings(args.engine.queries());
+    runner::start(context, &settings, async |runner| {
+        cleanup::run(runner, &Name::one(&args.names)?).await
+    })
+    .await
+}

@@ -1,0 +1,67 @@
+//! `migrate`
+
+use crate::cli::flags::{CopyFlags, PlanFlags, TemplateFlags};
+use crate::cli::values::parse_volume_size;
+use crate::failure::Failure;
+use crate::model::NodeName;
+use crate::planner::{Migrate, Strategy};
+use crate::workflow::context::Context;
+use crate::workflow::operations::migrate;
+use crate::workflow::runner;
+
+/// Arguments of `migrate`.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Examples:
+  # Move db-2 with its volumes to another node
+  kubectl stateful migrate db-2 -n shop
+
+  # Copy all members of db to smaller volumes of another class
+  kubectl stateful migrate db --storage-class fast --size 50Gi
+
+  # Show the plan for moving db-2 to node-4
+  kubectl stateful migrate db-2 --to node-4 --dry-run")]
+pub(in crate::cli) struct Args {
+    /// Member to migrate: name of its pod, or NAME/ORDINAL; with --storage-class or --size also a
+    /// StatefulSet
+    #[arg(value_name = "POD|NAME/ORDINAL")]
+    member: String,
+    /// StorageClass of the new volumes; the member stays on its node unless --to is given
+    #[arg(long, value_name = "CLASS", conflicts_with = "strategy")]
+    storage_class: Option<String>,
+    /// Size of the new volumes, for example 50Gi; the data may fill 75% of a smaller one
+    #[arg(long, value_name = "SIZE", value_parser = parse_volume_size, conflicts_with = "strategy")]
+    size: Option<u64>,
+    #[command(flatten)]
+    template: TemplateFlags,
+    /// Target node; if no volume is copied, the scheduler chooses, and this must be the only
+    /// eligible node [default: a schedulable node with the fewest members of the StatefulSet]
+    #[arg(long, value_name = "NODE")]
+    to: Option<String>,
+    /// How to move the volumes
+    #[arg(
+        long,
+        value_enum,
+        value_name = "auto|reattach|copy|offline|rebuild",
+        default_value = "auto"
+    )]
+    strategy: Strategy,
+    #[command(flatten)]
+    copy: CopyFlags,
+    #[command(flatten)]
+    plan: PlanFlags,
+}
+
+pub(super) async fn run(args: Args, context: &Context) -> Result<(), Failure> {
+    let volumes = args.template.volumes(args.size, args.storage_class.clone());
+    let settings = args.plan.settings();
+    runner::start(context, &settings, async |runner| {
+        let request = Migrate {
+            to: args.to.as_deref().map(NodeName::typed),
+            strategy: args.strategy,
+            copy: args.copy.options(),
+            ..settings.migration()
+        };
+        migrate::run(runner, &args.member, &volumes, request).await
+    })
+    .await
+}

@@ -1,0 +1,173 @@
+//! `cleanup`: deletes the old volumes of a StatefulSet, and removes the holds and taints that
+//! runs have left for its members.
+
+mod deleted;
+
+use k8s_openapi::api::core::v1::ConfigMap;
+use serde_json::json;
+
+use self::deleted::with_leftovers;
+use crate::cluster::{Cluster, RequestMode};
+use crate::failure::{Failure, FailureKind};
+use crate::model::{Namespace, PodName, Rule, Snapshot, Workload};
+use crate::phrase::{kubectl, text};
+use crate::plan::{Run, WorkloadRef};
+use crate::planner::{self, Cleanup};
+use crate::workflow::hints::accept;
+use crate::workflow::runner::Runner;
+use crate::workflow::target::{Name, Wanted};
+
+pub(crate) async fn run(runner: Runner<'_>, name: &Name) -> Result<(), Failure> {
+    let target = match runner.find(name, Wanted::Either).await {
+        Err(missing) if missing.kind == FailureKind::Usage => {
+            return Err(with_leftovers(missing, &name.stem(), runner).await?);
+        }
+        found => found?,
+    };
+    // Otherwise it is the name of a database.
+    let is_one_set = target.sets[0].name() == target.name;
+    let sets = if is_one_set {
+        &target.sets[..1]
+    } else {
+        &target.sets[..]
+    };
+    let mut outcomes = Vec::new();
+    for set in sets {
+        outcomes.push(clean(runner, set, target.member.clone(), !is_one_set).await?);
+    }
+
+    if !outcomes.contains(&Outcome::Planned) {
+        let other = if outcomes.contains(&Outcome::Kept) {
+            "other "
+        } else {
+            ""
+        };
+        runner.context.nothing_to_do(&format!(
+            "{} has no {other}old volume, and no run has left anything: nothing to do",
+            name.word
+        ));
+    }
+    Ok(())
+}
+
+/// What the cleanup of a StatefulSet has found.
+#[derive(PartialEq, Eq)]
+enum Outcome {
+    Nothing,
+    /// Only things that stay, as its notes have said.
+    Kept,
+    Planned,
+}
+
+/// Cleans up for one StatefulSet, or for one member.
+async fn clean(
+    runner: Runner<'_>,
+    set: &Workload,
+    member: Option<PodName>,
+    is_for_each_set: bool,
+) -> Result<Outcome, Failure> {
+    let (name, workload) = (set.name(), WorkloadRef::of(set));
+    if is_terminating(runner.cluster, &workload.namespace).await {
+        let nothing_left = Failure::refused("the namespace is being deleted");
+        return Err(with_leftovers(nothing_left, &name, runner).await?);
+    }
+    let reader = runner
+        .reader(&workload)
+        .with_attachments(true)
+        .with_surveys(false);
+    let journals = runner.journals(workload).await;
+    let found = runner.ensure_no_unfinished_run(&journals, None).await?;
+    let request = Cleanup {
+        member,
+        is_for_each_set,
+        overrides: runner.settings.overrides(),
+        is_unattended: runner.settings.skips_confirmation(),
+        debugged: found
+            .readable()
+            .filter_map(|run| Some(run.plan.debug_target()?.member.clone()))
+            .collect(),
+        stopped_primaries: found
+            .readable()
+            .flat_map(Run::abandoned_primaries)
+            .cloned()
+            .collect(),
+    };
+    let build_plan = async || {
+        let snapshot = reader.read().await?;
+        let (id, now) = runner.stamp();
+        let situation = reader.situation(&snapshot)?;
+        require_no_stale_hold(&snapshot, &journals.workload)?;
+
+        // If a PVC from which a member has resynced is gone, all members may be in sync, and empty.
+        let sets: Vec<_> = situation.statefulsets().map(WorkloadRef::of).collect();
+        let found = journals.runs_with(&sets).await?;
+        let runs: Vec<_> = found.readable().collect();
+        let lost_sources = planner::members_with_leftovers(&situation, &request)
+            .into_iter()
+            .filter_map(|pod| {
+                let why = planner::lost_source(&runs, &pod, &snapshot)?;
+                Some(
+                    Rule::Diverged
+                        .permanent(format!("{pod} has resynced, and {why}"))
+                        .fix("only if the running members have all data"),
+                )
+            });
+
+        let accepted = accept(&request.overrides, lost_sources)?;
+        let plan = planner::cleanup(&situation, &request, id, now)
+            .map_err(|refusal| runner.refusal_failure(&refusal))?;
+        Ok(plan.accepting(accepted))
+    };
+
+    let plan = Box::pin(build_plan()).await?;
+    if plan.phases.is_empty() {
+        for note in &plan.notes {
+            runner.context.ui.status(note);
+        }
+        return Ok(if plan.notes.is_empty() {
+            Outcome::Nothing
+        } else {
+            Outcome::Kept
+        });
+    }
+    Box::pin(runner.plan_and_run(journals.clone(), build_plan)).await?;
+    Ok(Outcome::Planned)
+}
+
+/// No plan may change the pod of another StatefulSet, even an earlier one of the same name.
+fn require_no_stale_hold(snapshot: &Snapshot, workload: &WorkloadRef) -> Result<(), Failure> {
+    let Some(set) = snapshot
+        .workloads
+        .iter()
+        .find(|set| set.meta.uid == workload.uid)
+    else {
+        return Ok(());
+    };
+    let mut pods = snapshot.pods.iter();
+    let Some(pod) = pods.find(|pod| pod.has_stale_hold(set)) else {
+        return Ok(());
+    };
+    let message = format!(
+        "pod/{} is held by a run of a deleted StatefulSet",
+        pod.meta.name
+    );
+    let status = kubectl(
+        "stateful status {} -n {}",
+        &[&set.meta.name, &set.meta.namespace],
+    );
+    Err(Failure::refused(message).hint(text!("{} prints the command that releases it", status)))
+}
+
+/// Whether a namespace is being deleted. It keeps its StatefulSets as long as a pod is held. A dry
+/// run needs no permission to read namespaces.
+async fn is_terminating(cluster: &Cluster, namespace: &Namespace) -> bool {
+    let configmaps = cluster
+        .namespaced::<ConfigMap>(namespace)
+        .with_mode(RequestMode::DryRun);
+    let manifest =
+        json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "kubectl-stateful"}});
+    configmaps
+        .create(&manifest)
+        .await
+        .is_err_and(|error| error.is_namespace_terminating())
+}

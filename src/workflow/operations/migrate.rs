@@ -1,0 +1,195 @@
+//! `migrate` and `rebuild`: give a member another node, or other volumes.
+
+use k8s_openapi::api::core::v1::Node;
+
+use super::member::Member;
+use super::resize::NewVolumes;
+use super::restart;
+use super::tasks::Tasks;
+use crate::cluster::{Cluster, Scope};
+use crate::execute::Interrupt;
+use crate::execute::preflight::Remaining;
+use crate::failure::{Failure, FailureKind};
+use crate::model::{NodeName, PodName, Workload};
+use crate::phrase::{kubectl, text};
+use crate::plan::{MigrateOptions, Plan, RestartKind, StorageChange, WorkloadRef};
+use crate::planner;
+use crate::planner::Migrate;
+use crate::planner::sequences::tasks::Task;
+use crate::workflow::runner::Runner;
+use crate::workflow::target::{Name, Target, Wanted};
+
+/// Migrates the member that a name means. With another class or size, it may mean all members.
+pub(crate) async fn run(
+    runner: Runner<'_>,
+    word: &str,
+    volumes: &NewVolumes,
+    request: Migrate,
+) -> Result<(), Failure> {
+    let changes_volumes = volumes.bytes.is_some() || volumes.class.is_some();
+    let wanted = if changes_volumes {
+        Wanted::Either
+    } else {
+        Wanted::Member
+    };
+    let found = async { runner.find(&Name::parse(word)?, wanted).await };
+    let target = match Box::pin(found).await {
+        Err(missing) if missing.kind == FailureKind::Usage => {
+            return Err(as_node(word, runner.cluster).await.unwrap_or(missing));
+        }
+        found => found?,
+    };
+    let set = target.set()?;
+    let interrupt = &Interrupt::default();
+    if !changes_volumes {
+        return Box::pin(migrate(
+            runner,
+            set,
+            &target.one_member()?,
+            &request,
+            interrupt,
+        ))
+        .await;
+    }
+
+    let storage = volumes.change(set)?;
+    if let Some(pod) = &target.member {
+        let request = Migrate {
+            volume: Some(storage.volume),
+            may_stay: true,
+            ..request
+        };
+        return Box::pin(migrate(runner, set, pod, &request, interrupt)).await;
+    }
+    if request.to.is_some() {
+        let message = "--to needs one member: all members stay on their nodes";
+        return Err(Failure::new(FailureKind::Usage, message));
+    }
+    let storage = StorageChange {
+        copy: request.copy,
+        ..storage
+    };
+    restart::change_storage(runner, &target, RestartKind::Migration, storage).await
+}
+
+/// The failure for the name of a node; `None` unless the word is known to be one.
+async fn as_node(word: &str, cluster: &Cluster) -> Option<Failure> {
+    let node = NodeName::typed(word);
+    let drain = |flag| kubectl(&format!("stateful drain {{}}{flag}"), &[&node]);
+    let nodes = cluster.names::<Node>(&Scope::All).await.ok()?;
+    if !nodes.contains(&node.0) {
+        return None;
+    }
+    Some(
+        Failure::new(
+            FailureKind::Usage,
+            format!("{node} is a node, and `migrate` moves a member"),
+        )
+        .hint(text!("for a reboot: {}", drain("")))
+        .hint(text!("to move all data off it: {}", drain(" --for-good"))),
+    )
+}
+
+/// Continues with the migration that follows the switchover of `plan`.
+pub(super) async fn resume(
+    runner: Runner<'_>,
+    plan: &Plan,
+    pod: &PodName,
+    options: &MigrateOptions,
+    interrupt: &Interrupt,
+) -> Result<(), Failure> {
+    let settings = runner.settings.continuing_with(plan, options);
+    let request = Migrate {
+        to: options.to.clone(),
+        strategy: options.strategy,
+        volume: options.volume.clone(),
+        may_stay: options.volume.is_some(),
+        copy: options.copy.clone(),
+        ..settings.migration()
+    };
+    let target = Target::of(&plan.workload, runner.context, runner.cluster).await?;
+    Box::pin(migrate(
+        runner.with(&settings),
+        target.set()?,
+        pod,
+        &request,
+        interrupt,
+    ))
+    .await
+}
+
+/// A primary switches over first, unless its migration would be refused afterwards.
+async fn migrate(
+    runner: Runner<'_>,
+    set: &Workload,
+    pod: &PodName,
+    request: &Migrate,
+    interrupt: &Interrupt,
+) -> Result<(), Failure> {
+    let reader = &runner.reader(&WorkloadRef::of(set)).with_attachments(true);
+    let member = Member {
+        runner,
+        reader,
+        pod,
+    };
+    let snapshot = reader.read().await?;
+    let Some(successor) = planner::successor(&reader.situation(&snapshot)?, pod, request) else {
+        return member.run(set, request).await;
+    };
+    let as_replica = Migrate {
+        is_demoted_first: true,
+        ..request.clone()
+    };
+    // If the migration would be refused, its own plan reports why.
+    let Ok(preview) = member.plan(&snapshot, &as_replica).await else {
+        return member.run(set, request).await;
+    };
+
+    let journals = &mut runner.journals(WorkloadRef::of(set)).await;
+    let runs = [Remaining::all(&preview)];
+    let clearance = Box::pin(runner.preflight(&runs, &request.overrides, journals)).await?;
+    let (ui, goal) = (&runner.context.ui, &preview.goal);
+    ui.status(&format!(
+        "{pod} is the primary. Two plans follow: switchover to {successor}, then {goal}"
+    ));
+    if !runner.settings.applies_changes() {
+        for note in &clearance.notes {
+            ui.status(&text!("{goal}: {}", note));
+        }
+    }
+
+    let switchover = Task::Switchover {
+        from: pod.clone(),
+        to: successor,
+        options: Box::new(runner.settings.options_of(request)),
+    };
+    let mut tasks = Tasks {
+        runner,
+        reader: reader.clone(),
+        request,
+        queue: vec![switchover, Task::Migration(pod.clone())],
+    };
+    runner.drive(&mut tasks, journals, interrupt).await
+}
+
+/// Gives a member new volumes, and resyncs it from the other members.
+pub(crate) async fn rebuild(
+    runner: Runner<'_>,
+    name: &Name,
+    to: Option<NodeName>,
+) -> Result<(), Failure> {
+    let target = runner.find(name, Wanted::Member).await?;
+    let (set, pod) = (target.set()?, &target.one_member()?);
+    let reader = &runner.reader(&WorkloadRef::of(set)).with_attachments(true);
+    let request = Migrate {
+        to,
+        ..runner.settings.rebuild()
+    };
+    Member {
+        runner,
+        reader,
+        pod,
+    }
+    .run(set, &request)
+    .await
+}

@@ -1,0 +1,102 @@
+//! `resize`: expands the volumes of a StatefulSet with their template, or changes CPU and memory in
+//! place.
+
+use super::restart;
+use crate::execute::effects::resize::container_sizes;
+use crate::failure::{Failure, FailureKind};
+use crate::model::{Overrides, Workload};
+use crate::phrase::alternatives;
+use crate::plan::{Resources, RestartKind, StorageChange, Timeout, VolumeChange, WorkloadRef};
+use crate::planner::{ContainerResize, resize_containers};
+use crate::workflow::runner::Runner;
+use crate::workflow::target::{Name, Wanted};
+
+/// The size or the class that the volumes of one `volumeClaimTemplate` get.
+pub(crate) struct NewVolumes {
+    /// `None` for the only one.
+    pub(crate) template: Option<String>,
+    pub(crate) keeps_template: bool,
+    pub(crate) bytes: Option<u64>,
+    pub(crate) class: Option<String>,
+}
+
+impl NewVolumes {
+    pub(super) fn change(&self, set: &Workload) -> Result<StorageChange, Failure> {
+        let names: Vec<&str> = set
+            .claims_of(&set.pod_name(set.first_ordinal))
+            .into_iter()
+            .map(|(volume, _)| volume)
+            .collect();
+        let template = match (&self.template, &names[..]) {
+            (Some(name), _) if names.contains(&name.as_str()) => name.clone(),
+            (None, [only]) => (*only).to_owned(),
+            (_, []) => {
+                return Err(Failure::new(
+                    FailureKind::Usage,
+                    format!("{} has no volumeClaimTemplate", set.display()),
+                ));
+            }
+            _ => {
+                let failure = Failure::new(
+                    FailureKind::Usage,
+                    format!("specify a volumeClaimTemplate of {}", set.display()),
+                );
+                return Err(failure.hint(format!("pass --pvc {}", alternatives(&names))));
+            }
+        };
+        Ok(StorageChange {
+            keeps_template: self.keeps_template,
+            ..StorageChange::new(
+                set.name(),
+                VolumeChange {
+                    template,
+                    bytes: self.bytes,
+                    class: self.class.clone(),
+                },
+            )
+        })
+    }
+}
+
+pub(crate) async fn volumes(
+    runner: Runner<'_>,
+    name: &Name,
+    volumes: &NewVolumes,
+    restart_after: Timeout,
+) -> Result<(), Failure> {
+    let target = runner.find(name, Wanted::Database).await?;
+    let storage = StorageChange {
+        restart_after,
+        ..volumes.change(target.set()?)?
+    };
+    restart::change_storage(runner, &target, RestartKind::Expansion, storage).await
+}
+
+pub(crate) async fn containers(
+    runner: Runner<'_>,
+    name: &Name,
+    to: &Resources,
+) -> Result<(), Failure> {
+    let set = WorkloadRef::of(runner.find(name, Wanted::Database).await?.set()?);
+    let reader = runner.reader(&set);
+    let plan_with = async |overrides: Overrides| {
+        let snapshot = reader.read().await?;
+        let situation = reader.situation(&snapshot)?;
+        let container = situation.server_container().unwrap_or_default();
+        let sizes = container_sizes(runner.cluster, &set, &container).await?;
+        let request = ContainerResize {
+            container,
+            to: to.clone(),
+            overrides,
+            step_timeout: runner.settings.step_timeout,
+        };
+        let (id, now) = runner.stamp();
+        resize_containers(&situation, &request, &sizes, id, now)
+            .map_err(|refusal| runner.refusal_failure(&refusal))
+    };
+    let build_plan = async || runner.plan_or_all_obstacles(&plan_with).await;
+    runner
+        .plan_and_run(runner.journals(set.clone()).await, build_plan)
+        .await?;
+    Ok(())
+}

@@ -1,0 +1,144 @@
+//! One situation gets one answer, whichever command asks.
+
+use serde_json::json;
+
+use crate::exec::prints;
+use crate::postgres::{answer_probes, postgres};
+use crate::primary_volumes::dry_run;
+use crate::promotions::postgres_answer;
+use crate::restart::add_first_revision;
+use crate::scene::Scene;
+
+/// Each of them stops db-2, a replica.
+const STOPS: [&str; 5] = [
+    "restart db-2",
+    "drain node-3",
+    "migrate db-2",
+    "rebuild db-2",
+    "scale-down db --by 1",
+];
+
+/// Each of them begins with a switchover from db-0.
+const SWITCHOVERS: [&str; 4] = ["promote db", "restart db-0", "drain node-1", "migrate db-0"];
+
+fn with_free_node() -> Scene {
+    let mut scene = postgres();
+    scene.install_mover();
+    scene.cluster(|cluster| cluster.make_node("node-4"));
+    add_first_revision(&scene, "db");
+    scene
+}
+
+fn protect_replicas(scene: &Scene) {
+    for pod in ["pods/db-1", "pods/db-2"] {
+        scene.patch(pod, json!({"metadata": {"labels": {"role": "replica"}}}));
+    }
+    let selector = json!({"matchLabels": {"role": "replica"}});
+    let spec = json!({"minAvailable": 2, "maxUnavailable": null, "selector": selector});
+    scene.patch("poddisruptionbudgets/db", json!({"spec": spec}));
+}
+
+fn give_to_operator(scene: &Scene) {
+    let owner = json!({
+        "apiVersion": "example.com/v1", "kind": "Database", "name": "db", "uid": "owner",
+        "controller": true,
+    });
+    let metadata = json!({"metadata": {"ownerReferences": [owner]}});
+    scene.patch("statefulsets/db", metadata);
+}
+
+fn taint_other_nodes(scene: &Scene) {
+    let taints = json!([{"key": "dedicated", "effect": "NoSchedule"}]);
+    for node in ["nodes/node-1", "nodes/node-2", "nodes/node-4"] {
+        scene.patch(node, json!({"spec": {"taints": taints}}));
+    }
+}
+
+#[test]
+fn every_command_that_stops_a_member_gives_the_same_reason() {
+    // For each of STOPS, `x` is a refusal with that reason, and `.` a plan.
+    let table: [(fn(&Scene), _, _); 4] = [
+        (|_| (), "", "....."),
+        (protect_replicas, "pdb/db", "xxxxx"),
+        (give_to_operator, "managed by", "x.xxx"),
+        (taint_other_nodes, "taint dedicated", "..x.."),
+    ];
+    for (change, reason, cells) in table {
+        let scene = with_free_node();
+        change(&scene);
+        for (line, cell) in STOPS.into_iter().zip(cells.chars()) {
+            let (code, text) = if cell == 'x' { (4, reason) } else { (0, "") };
+            dry_run(&scene, line, code, text);
+        }
+    }
+}
+
+#[test]
+fn no_member_is_sent_to_a_node_that_cannot_attach_its_volume() {
+    let scene = Scene::new("db", "postgres:17", 3);
+    answer_probes(&scene);
+    scene.cluster(|cluster| cluster.make_node("node-2"));
+    dry_run(&scene, "migrate db-2", 0, "node-2");
+    dry_run(&scene, "drain node-1 --allow downtime", 0, " move");
+
+    let mut drivers = scene.object("csinodes/node-2")["spec"]["drivers"].clone();
+    drivers[0]["allocatable"] = json!({"count": 0});
+    scene.patch("csinodes/node-2", json!({"spec": {"drivers": drivers}}));
+    dry_run(&scene, "migrate db-2", 4, "volume limit");
+    let drain = scene.run(&["drain", "node-1", "--allow", "downtime", "--dry-run"]);
+    assert!(drain.contains("db-2"), "{drain:?}");
+    assert!(!drain.contains(" move"), "{drain:?}");
+}
+
+#[test]
+fn an_inner_switchover_has_the_overrides_of_its_command() {
+    let scene = with_free_node();
+    scene.exec(|_, call| {
+        if call.argv[0] == "du" {
+            prints("40960\t/data")
+        } else if call.argv[2].contains("relpersistence") {
+            prints("shop.public.carts\nend")
+        } else {
+            postgres_answer(call, &[])
+        }
+    });
+    for line in SWITCHOVERS {
+        dry_run(&scene, line, 4, "--allow data-loss");
+        dry_run(&scene, &format!("{line} --allow data-loss"), 0, "LOST");
+    }
+}
+
+#[test]
+fn every_changing_command_has_the_flags_that_refusals_suggest() {
+    let scene = with_free_node();
+    for line in STOPS.into_iter().chain(SWITCHOVERS) {
+        let flags = "--allow downtime --max-lag 64Mi --step-timeout 5m";
+        dry_run(&scene, &format!("{line} {flags}"), 0, "db-");
+    }
+}
+
+#[test]
+fn every_command_takes_every_form_of_a_name() {
+    let scene = with_free_node();
+    for command in ["restart", "migrate", "rebuild"] {
+        for name in ["db-2", "db/2", "po/db-2", "pods/db-2", "sts/db/2"] {
+            dry_run(&scene, &format!("{command} {name}"), 0, "db-2");
+        }
+    }
+    for name in ["db", "db/2", "po/db-0", "statefulsets.apps/db"] {
+        scene.run(&["status", name]).expect_exit(0);
+        dry_run(&scene, &format!("scale-down {name} --by 1"), 0, "db-2");
+    }
+}
+
+#[test]
+fn an_explicit_kind_decides_between_a_pod_and_a_statefulset() {
+    let scene = with_free_node();
+    scene.add_stateful_set("db-2", "busybox", 1);
+    dry_run(&scene, "restart db-2", 2, "both a pod and a StatefulSet");
+    for command in ["restart", "migrate", "rebuild"] {
+        dry_run(&scene, &format!("{command} pod/db-2"), 0, "statefulset/db ");
+        let set = scene.run(&[command, "sts/db-2", "--dry-run"]);
+        assert!(set.contains("statefulset/db-2"), "{set:?}");
+    }
+}
