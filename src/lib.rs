@@ -12,14 +12,13 @@
 //!                   `-> ui (strings only)
 //! ```
 
-pub mod advise;
 pub mod analyze;
 pub mod archive;
 pub mod cli;
 pub mod cluster;
 pub mod collect;
 pub mod conversion;
-pub mod engine;
+pub mod engine_api;
 pub mod engines;
 pub mod execute;
 pub mod failure;
@@ -28,7 +27,8 @@ pub mod model;
 pub mod phrase;
 pub mod plan;
 pub mod planner;
-pub mod ui;
+pub mod suggestions;
+pub mod terminal;
 pub mod view;
 mod wire;
 mod workflow;

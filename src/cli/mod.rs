@@ -24,7 +24,7 @@ use crate::execute::effects::debug::Shell;
 use crate::failure::{Failure, FailureKind};
 use crate::model::Namespace;
 use crate::phrase::Flags;
-use crate::ui::{ColourChoice, Settings, Ui, Verbosity, start_debug_log};
+use crate::terminal::{ColourChoice, Settings, Ui, Verbosity, start_debug_log};
 use crate::workflow::context::records::{self, Records};
 use crate::workflow::context::{Context, print_failure};
 use crate::workflow::target::look_in_deployments;

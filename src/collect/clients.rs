@@ -10,9 +10,9 @@ use super::probes::{PendingProbe, send_probes};
 use super::{Probing, ReadRequest};
 use crate::analyze::{Analysis, Criteria};
 use crate::cluster::Cluster;
-use crate::engine::FirstLogin;
-use crate::engine::answer::is_rejected_password;
-use crate::engine::clients::{UNTESTED, attempts};
+use crate::engine_api::FirstLogin;
+use crate::engine_api::answer::is_rejected_password;
+use crate::engine_api::clients::{UNTESTED, attempts};
 use crate::engines;
 use crate::model::{Answer, ContainerState, Phase, Pod, ProbeOutput, Snapshot, Uid};
 

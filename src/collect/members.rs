@@ -14,7 +14,7 @@ use super::probes::{PendingProbe, SharedTimeout, is_node_down, send_probes};
 use super::{Collected, Probing, ReadRequest, read_recipients, shared_passwords};
 use crate::analyze::{Criteria, group_by_links, possible_followers};
 use crate::cluster::{Cluster, ClusterError};
-use crate::engine::{
+use crate::engine_api::{
     FirstLogin, inner_mounts, remove_changing_entries, replicated_entries_differ,
     separate_configurations,
 };

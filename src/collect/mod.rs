@@ -28,7 +28,7 @@ use crate::analyze::{
     pods_only_operator_hints,
 };
 use crate::cluster::{Cluster, ClusterError, Filter, Scope};
-use crate::engine::Places;
+use crate::engine_api::Places;
 use crate::model::{
     Gap, Namespace, NodeName, Oversized, PodName, Resource, SetSpec, SetSpecs, Snapshot, Workload,
     WorkloadName,

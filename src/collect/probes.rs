@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::{Probing, ReadRequest};
 use crate::cluster::Cluster;
-use crate::engine::{ClusterProbe, Engine, inner_mounts};
+use crate::engine_api::{ClusterProbe, Engine, inner_mounts};
 use crate::model::{
     Answer, ContainerName, Gap, Obstacle, Pod, Probe, ProbeOutput, Resource, Script, Snapshot, Uid,
     Workload,

@@ -10,7 +10,7 @@ use super::probes::{PendingProbe, is_node_down, send_probes};
 use super::{Probing, ReadRequest};
 use crate::analyze::facts::places::own_containers;
 use crate::cluster::Cluster;
-use crate::engine::survey;
+use crate::engine_api::survey;
 use crate::engines;
 use crate::model::{ContainerSpec, Pod, Snapshot, Survey, Workload};
 

@@ -7,13 +7,13 @@
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::engine::answer::{self, identifier};
-use crate::engine::data_directory::DataFormat;
-use crate::engine::fingerprint::Fingerprint;
-use crate::engine::peers::{self, Peer};
-use crate::engine::script::single_probe;
-use crate::engine::sections::Sections;
-use crate::engine::{Engine, LeaderTransfer, RemovalMethod, Resync, probed};
+use crate::engine_api::answer::{self, identifier};
+use crate::engine_api::data_directory::DataFormat;
+use crate::engine_api::fingerprint::Fingerprint;
+use crate::engine_api::peers::{self, Peer};
+use crate::engine_api::script::single_probe;
+use crate::engine_api::sections::Sections;
+use crate::engine_api::{Engine, LeaderTransfer, RemovalMethod, Resync, probed};
 use crate::model::{Known, Needs, Objection, Part, PartCopy, Pod, ProbeOutput, Rule, Topology};
 use crate::phrase::{count, few};
 

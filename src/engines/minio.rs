@@ -4,12 +4,12 @@
 //! quorum, now and without this server. `tests/data/minio` was recorded from a pool of four
 //! servers.
 
-use crate::engine::data_directory::DataFormat;
-use crate::engine::fingerprint::Fingerprint;
-use crate::engine::peers::{self, Peer};
-use crate::engine::script::single_probe;
-use crate::engine::sections::Sections;
-use crate::engine::{
+use crate::engine_api::data_directory::DataFormat;
+use crate::engine_api::fingerprint::Fingerprint;
+use crate::engine_api::peers::{self, Peer};
+use crate::engine_api::script::single_probe;
+use crate::engine_api::sections::Sections;
+use crate::engine_api::{
     AdditionMethod, Engine, Joining, LeaderTransfer, RemovalMethod, Resync, probed,
 };
 use crate::model::{Known, Objection, Pod, ProbeOutput, Rule, Topology};
@@ -118,7 +118,7 @@ fn read(pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
             serves,
             shown_as: (!serves).then(|| "no write quorum".to_owned()),
             version: Known::or_unknown(
-                version.map(crate::engine::answer::identifier),
+                version.map(crate::engine_api::answer::identifier),
                 "not reported",
             ),
             objections: objections(code("maintenance")),

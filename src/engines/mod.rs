@@ -27,9 +27,9 @@ mod vault;
 mod yugabytedb;
 mod zookeeper;
 
-use crate::engine::operation::Definition;
-use crate::engine::removal::with_other_server;
-use crate::engine::{Engine, Evidence, Lookup, Operations, data_directory};
+use crate::engine_api::operation::Definition;
+use crate::engine_api::removal::with_other_server;
+use crate::engine_api::{Engine, Evidence, Lookup, Operations, data_directory};
 use crate::model::{
     ContainerName, ContainerSpec, Pod, ProbeOutput, Recognised, Topology, Workload,
 };

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use super::ENGINES;
-use crate::engine::answer::REMOVED;
+use crate::engine_api::answer::REMOVED;
 use crate::model::{Answer, ProbeOutput};
 use crate::phrase::mask;
 

@@ -2,8 +2,8 @@
 
 use std::cmp::Ordering;
 
-use crate::engine::upgrade::Compatibility::{self, Compatible, Incompatible, OneWay};
-use crate::engine::upgrade::{Release, Upgrades, Version};
+use crate::engine_api::upgrade::Compatibility::{self, Compatible, Incompatible, OneWay};
+use crate::engine_api::upgrade::{Release, Upgrades, Version};
 use crate::model::ContainerSpec;
 
 /// <https://www.postgresql.org/docs/current/upgrading.html>

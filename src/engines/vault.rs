@@ -6,17 +6,17 @@
 
 use serde::Deserialize;
 
-use crate::engine::answer::identifier;
-use crate::engine::fingerprint::Fingerprint;
-use crate::engine::operation::Parameter::Text;
-use crate::engine::operation::operations;
-use crate::engine::probed::{self, ProbedPod, ProbedPods};
-use crate::engine::script::{change_argv, single_probe};
-use crate::engine::sections::Sections;
-use crate::engine::voting_group::{
+use crate::engine_api::answer::identifier;
+use crate::engine_api::fingerprint::Fingerprint;
+use crate::engine_api::operation::Parameter::Text;
+use crate::engine_api::operation::operations;
+use crate::engine_api::probed::{self, ProbedPod, ProbedPods};
+use crate::engine_api::script::{change_argv, single_probe};
+use crate::engine_api::sections::Sections;
+use crate::engine_api::voting_group::{
     MemberReport, RaftRole, RoleNames, VoterRemoval, VotingGroup, VotingMember, host,
 };
-use crate::engine::{
+use crate::engine_api::{
     AdditionMethod, Engine, Joining, LeaderTransfer, Leadership, Maintenance, MemberServer,
     ProbeAnswers, RemovalMethod, Restart, Resync, StopRequest, Transfer, TransferRequest,
 };

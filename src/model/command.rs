@@ -1,4 +1,4 @@
-//! The commands that findings suggest. They are values: `advise` finds out what they would do, and
+//! The commands that findings suggest. They are values: `suggestions` finds out what they would do, and
 //! they are printed only at the end.
 
 use std::collections::BTreeMap;

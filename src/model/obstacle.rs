@@ -136,7 +136,7 @@ impl Obstacle {
     }
 }
 
-/// The MiB that `with_room` of a probe has not found (`engine/memory.sh`).
+/// The MiB that `with_room` of a probe has not found (`engine_api/memory.sh`).
 fn missing_memory(line: &str) -> Option<u32> {
     line.strip_prefix("the container has less than ")?
         .strip_suffix(" MiB free below its memory limit")?

@@ -3,7 +3,7 @@
 //! ```text
 //! sequences   decides what follows in a command with several runs
 //! runs        serves a stored run: judges its checks, limits its scope, plans its undo
-//! commands    one module for each command, which makes its plan
+//! operations  one module for each command, which makes its plan
 //! parts       the steps and rules that commands share, such as the downtime of a member
 //! situation   one StatefulSet with its analysis and its engine
 //! ```
@@ -11,35 +11,37 @@
 //! Each of the five uses only those below it, and the modules of a folder form no cycle.
 //! `tests/it/architecture.rs` checks both.
 
-mod commands;
+mod operations;
 mod parts;
 mod runs;
 pub mod sequences;
 mod situation;
+#[cfg(test)]
+mod tests;
 
 use crate::model::Objection;
 use crate::plan::Timeout;
-pub use commands::migrate::{
+pub use operations::migrate::{
     Cleanup, Migrate, Strategy, cleanup, members_with_leftovers, migrate, migration_state,
     successor,
 };
-pub use commands::promote::checks::check_failover_permitted;
-pub use commands::promote::recover::{Position, Source, positions};
-pub use commands::promote::{
+pub use operations::promote::checks::check_failover_permitted;
+pub use operations::promote::recover::{Position, Source, positions};
+pub use operations::promote::{
     Candidate, Choice, Method, Promote, candidates, choose_method, measure_data_loss,
     no_candidate_refusal, no_replica, promote, promoted_set,
 };
-pub use commands::recreate::{self, plan_recreation};
-pub use commands::resize::{ContainerResize, ContainerSizes, resize_containers};
-pub use commands::restart::storage::{check_fit, storage_notes, storage_state, usage_probe};
-pub use commands::restart::{
+pub use operations::recreate::{self, plan_recreation};
+pub use operations::resize::{ContainerResize, ContainerSizes, resize_containers};
+pub use operations::restart::storage::{check_fit, storage_notes, storage_state, usage_probe};
+pub use operations::restart::{
     Action, Cost, Restart, Schedule, cost_of_actions, outline, plan_action, select_pods,
     upgrade_notes,
 };
-pub use commands::scale::down::{ScaleDown, scale_down};
-pub use commands::scale::kept::rejected_member;
-pub use commands::scale::up::{ScaleUp, scale_up};
-pub use commands::{adopt, debug, drain, session, snapshot};
+pub use operations::scale::down::{ScaleDown, scale_down};
+pub use operations::scale::kept::rejected_member;
+pub use operations::scale::up::{ScaleUp, scale_up};
+pub use operations::{adopt, debug, drain, session, snapshot};
 pub use parts::gitops::rollout_freeze_note;
 pub use parts::hold::{has_node_of_its_own, why_pod_must_be_replaced};
 pub use parts::pooler::can_pause_clients;

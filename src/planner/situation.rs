@@ -8,7 +8,7 @@ use crate::analyze::facts::places::Surveyed;
 use crate::analyze::facts::route::{Routes, future_pod};
 use crate::analyze::facts::{Facts, Head, NodeIndex, PodState, Row};
 use crate::analyze::{Analysis, Criteria, is_kubelet_silent};
-use crate::engine::{Engine, ProbeAnswers, Recovery, RemovalRequest};
+use crate::engine_api::{Engine, ProbeAnswers, Recovery, RemovalRequest};
 use crate::engines;
 use crate::model::{
     Accepted, Change, Claim, ClaimName, Code, Command, ContainerName, ContainerSpec, DataPlace,

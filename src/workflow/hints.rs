@@ -6,7 +6,7 @@ use crate::model::{Accepted, Command, Namespace, Objection, Overrides, Request, 
 use crate::phrase::{CommandLine, Text, kubectl, text};
 use crate::plan::{Plan, WorkloadRef};
 use crate::planner::{InEffect, WayBack};
-use crate::ui::Ui;
+use crate::terminal::Ui;
 
 /// The most reasons in one sentence. A forged journal can cause any number of them.
 const MAX_REASONS: usize = 5;

@@ -6,7 +6,7 @@ use crate::archive::{self, ArchiveError, Documents};
 use crate::failure::{Failure, FailureKind};
 use crate::model::{Manifests, Namespace, is_name};
 use crate::phrase::{list, name_or_quote, quote};
-use crate::ui::Ui;
+use crate::terminal::Ui;
 use crate::workflow::context::Context;
 
 /// The paths of files and directories; `-` is standard input.

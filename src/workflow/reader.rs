@@ -8,7 +8,7 @@ use crate::collect::{
     Collected, Keep, Probing, ReadRequest, SHORT_PROBE_TIMEOUT, forget_timeouts, probe_members,
     read_cluster, read_part, survey_members,
 };
-use crate::engine::Places;
+use crate::engine_api::Places;
 use crate::failure::{Failure, FailureKind};
 use crate::model::{Command, Namespace, Obstacle, Snapshot, Workload, WorkloadName};
 use crate::phrase::{list, text};

@@ -10,7 +10,7 @@ use crate::failure::{Failure, FailureKind};
 use crate::journal::{self, JournalLocation, Journals, StoredRuns};
 use crate::phrase::{self, kubectl, text};
 use crate::plan::{Run, RunStatus, WorkloadRef};
-use crate::ui::Ui;
+use crate::terminal::Ui;
 use crate::workflow::context::Context;
 use crate::workflow::hints::{warn_unreadable_journals, with_unreadable_hint};
 use crate::workflow::target::{Name, Target, Wanted, deleted_by_runs};

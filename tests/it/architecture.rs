@@ -132,7 +132,7 @@ struct Layered {
 
 const PLANNER: Layered = Layered {
     name: "planner",
-    folders: &["parts", "commands", "runs", "sequences"],
+    folders: &["parts", "operations", "runs", "sequences"],
 };
 
 const WORKFLOW: Layered = Layered {
@@ -341,7 +341,7 @@ fn all_forms_of_use_declarations_are_found() {
 #[test]
 fn planner_workflow_and_cli_have_layers_and_no_cycle() {
     let known = [
-        (PLANNER, "commands::restart", "parts::downtime"),
+        (PLANNER, "operations::restart", "parts::downtime"),
         (WORKFLOW, "operations::scale", "target"),
         (CLI, "subcommands::drain", "flags"),
     ];
@@ -385,7 +385,7 @@ fn the_workflow_edits_no_plan() {
 #[test]
 fn neither_super_nor_an_export_hides_a_use_in_the_planner() {
     let sources = [
-        ("mod.rs", "pub use commands::{drain, restart::{Action}};"),
+        ("mod.rs", "pub use operations::{drain, restart::{Action}};"),
         ("situation.rs", "super::drain::plan()"),
         ("parts/stop.rs", "use crate::planner::{Action, Refusal};"),
         (
@@ -395,8 +395,8 @@ fn neither_super_nor_an_export_hides_a_use_in_the_planner() {
         ("parts/hold/steps.rs", "super::super::fence::raise()"),
         ("runs/undo.rs", "use crate::planner::parts::hold;"),
         ("parts/hold/mod.rs", ""),
-        ("commands/drain.rs", ""),
-        ("commands/restart.rs", ""),
+        ("operations/drain.rs", ""),
+        ("operations/restart.rs", ""),
     ];
     let sources = sources.map(|(file, code)| (file.to_owned(), code.to_owned()));
     assert_eq!(
@@ -404,8 +404,8 @@ fn neither_super_nor_an_export_hides_a_use_in_the_planner() {
         [
             "cycle: parts::fence -> parts::hold",
             "cycle: parts::hold -> parts::fence",
-            "upward: parts::stop -> commands::restart",
-            "upward: situation -> commands::drain",
+            "upward: parts::stop -> operations::restart",
+            "upward: situation -> operations::drain",
         ]
     );
 }
@@ -431,8 +431,8 @@ fn each_dependency_is_used_in_one_module() {
         "anstream",
     ];
     report(
-        &uses_outside("ui", &terminal),
-        "only `ui` accesses the terminal",
+        &uses_outside("terminal", &terminal),
+        "only `terminal` accesses the terminal",
     );
     report(
         &uses_outside("cluster", &["kube::", "hyper_util", "tower"]),
@@ -492,7 +492,7 @@ fn engines_put_values_into_suggested_commands_only_with_the_function_that_checks
     let mut offenders = Vec::new();
     for file in files("src")
         .iter()
-        .filter(|file| matches!(file.module(), "engine" | "engines"))
+        .filter(|file| matches!(file.module(), "engine_api" | "engines"))
     {
         let code = file
             .code

@@ -5,7 +5,7 @@ use kubectl_stateful::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES, analyze, group_
 use kubectl_stateful::model::{Change, Command};
 use kubectl_stateful::phrase::Flags;
 use kubectl_stateful::view::{self, Layout, Screen, Width};
-use kubectl_stateful::{advise, archive};
+use kubectl_stateful::{archive, suggestions};
 use serde_json::{Value, json};
 
 const CRASHING: &str = "tests/cases/postgres-on-nfs-wrong-ownership.yaml";
@@ -39,7 +39,7 @@ fn status(file: &Value) -> Status {
     };
     group_by_objects(&mut contents.snapshot);
     let mut reports = analyze(&contents.snapshot, &criteria);
-    advise::check_commands(&contents.snapshot, &criteria, None, &mut reports);
+    suggestions::check_commands(&contents.snapshot, &criteria, None, &mut reports);
 
     let wide = Layout {
         width: Width::Wide,

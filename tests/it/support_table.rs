@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use kubectl_stateful::engine::LeaderTransfer;
+use kubectl_stateful::engine_api::LeaderTransfer;
 use kubectl_stateful::engines::{ENGINES, by_name};
 
 /// The indexes of the columns, not counting the engine's column.

@@ -207,7 +207,7 @@ fn is_complete(stdin: &[u8]) -> bool {
     script.contains("\nexec </dev/null\n") || rest.contains('\n')
 }
 
-/// Adds the result that a script reports if its programs succeed (`src/engine/result.sh`).
+/// Adds the result that a script reports if its programs succeed (`src/engine_api/result.sh`).
 fn append_result(script: &str, answer: Answer) -> Answer {
     if !answer.is_success() || !script.contains("\nresult() {\n") {
         return answer;

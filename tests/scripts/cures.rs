@@ -1,6 +1,6 @@
 //! The logins of `status`, and the commands for `exec` that findings print, on a server in trouble.
 
-use kubectl_stateful::engine::{FirstLogin, Places, Trouble};
+use kubectl_stateful::engine_api::{FirstLogin, Places, Trouble};
 use kubectl_stateful::engines::by_name;
 use kubectl_stateful::model::{
     ContainerName, Pod as PodModel, Recipient, RecipientKind, RecipientTable, Snapshot, Workload,

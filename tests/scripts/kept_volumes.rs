@@ -1,6 +1,6 @@
 //! What a helper pod reads on the volume of a member that is added again.
 
-use kubectl_stateful::engine::{AdditionRequest, HelperTask, SwitchoverPath};
+use kubectl_stateful::engine_api::{AdditionRequest, HelperTask, SwitchoverPath};
 
 use super::mysql::{self, MARIADB, MYSQL, sql};
 use super::redis::{self, REDIS, redis_cli};

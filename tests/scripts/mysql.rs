@@ -1,6 +1,6 @@
 //! MySQL and MariaDB: switchover, failover, rejoin of a failed primary.
 
-use kubectl_stateful::engine::{Promotion, SwitchoverDetails, SwitchoverPath};
+use kubectl_stateful::engine_api::{Promotion, SwitchoverDetails, SwitchoverPath};
 use kubectl_stateful::model::{Code, Known, Outcome};
 use kubectl_stateful::plan::{Effect, Undo};
 

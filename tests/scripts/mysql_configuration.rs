@@ -1,7 +1,7 @@
 //! MySQL and MariaDB: variables, accounts, plugins and the status of events, which do not
 //! replicate.
 
-use kubectl_stateful::engine::SwitchoverPath;
+use kubectl_stateful::engine_api::SwitchoverPath;
 use kubectl_stateful::model::{Applies, EntryKey, Place, entry_names};
 use kubectl_stateful::phrase::Flags;
 

@@ -1,6 +1,6 @@
 //! MySQL and MariaDB: logins, long statements, delayed replicas and hardened servers.
 
-use kubectl_stateful::engine::SwitchoverPath;
+use kubectl_stateful::engine_api::SwitchoverPath;
 
 use super::mysql::{MARIADB, MYSQL, sql, start_with_data, try_sql};
 use super::node::COMMAND_TIMEOUT_SECONDS;

@@ -3,7 +3,7 @@
 use std::thread;
 use std::time::Duration;
 
-use kubectl_stateful::engine::{DataLoss, FailoverDetails, Promotion, SwitchoverPath};
+use kubectl_stateful::engine_api::{DataLoss, FailoverDetails, Promotion, SwitchoverPath};
 use kubectl_stateful::model::{Known, Outcome, Role};
 use kubectl_stateful::plan::{Effect, HELPER_INPUT};
 

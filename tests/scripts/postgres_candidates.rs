@@ -1,7 +1,7 @@
 //! PostgreSQL: candidates, standbys and clients whose WAL positions do not show that a promotion
 //! would lose data or stop writes.
 
-use kubectl_stateful::engine::SwitchoverPath;
+use kubectl_stateful::engine_api::SwitchoverPath;
 
 use super::node::COMMAND_TIMEOUT_SECONDS;
 use super::postgres::{rows, signal, sql, start_with_data};

@@ -1,6 +1,6 @@
 //! PostgreSQL: the configuration files, which do not replicate.
 
-use kubectl_stateful::engine::SwitchoverPath;
+use kubectl_stateful::engine_api::SwitchoverPath;
 use kubectl_stateful::model::{Applies, entry_names};
 
 use super::postgres::{sql, start_with_data};

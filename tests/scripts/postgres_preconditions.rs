@@ -1,6 +1,6 @@
 //! PostgreSQL: new logins, delayed standbys, and servers that are not where the defaults are.
 
-use kubectl_stateful::engine::SwitchoverPath;
+use kubectl_stateful::engine_api::SwitchoverPath;
 use kubectl_stateful::model::Rule;
 
 use super::postgres::{rows, sql, start_with_data};

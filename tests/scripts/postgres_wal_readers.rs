@@ -1,6 +1,6 @@
 //! PostgreSQL: the WAL archive, proven by restores, and the consumers outside the database.
 
-use kubectl_stateful::engine::{RepairRequest, SwitchoverPath};
+use kubectl_stateful::engine_api::{RepairRequest, SwitchoverPath};
 use kubectl_stateful::model::Code;
 
 use super::postgres::{fail_primary, rows, sql, start_with_data};

@@ -6,7 +6,7 @@ use std::hash::{BuildHasherDefault, DefaultHasher};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use kubectl_stateful::engine::{
+use kubectl_stateful::engine_api::{
     FailedPrimary, FailoverDetails, HelperTask, MemberServer, OldPrimary, Places, ProbeAnswers,
     Promotion, PromotionRequest, Rejoin, Removal, RemovalRequest, StopRequest, SwitchoverDetails,
     SwitchoverPath, separate_configurations,

@@ -1,6 +1,6 @@
 //! The physical copy of a primary onto the empty volume of the last member.
 
-use kubectl_stateful::engine::{Rebuild, RebuildRequest};
+use kubectl_stateful::engine_api::{Rebuild, RebuildRequest};
 
 use super::mysql::{self, MARIADB, MYSQL};
 use super::node::COMMAND_TIMEOUT_SECONDS;

@@ -1,7 +1,7 @@
 //! Redis: switchover and failover with and without Sentinel, rejoin of a failed master, removal of
 //! a replica.
 
-use kubectl_stateful::engine::{
+use kubectl_stateful::engine_api::{
     Promotion, Rejoin, RepairDetails, RepairRequest, SwitchoverDetails, SwitchoverPath,
 };
 use kubectl_stateful::model::{Outcome, RecipientKind, RecipientTable, Snapshot};

@@ -1,6 +1,6 @@
 //! Redis: settings and users, which do not replicate, and hardened servers.
 
-use kubectl_stateful::engine::{Places, SwitchoverPath};
+use kubectl_stateful::engine_api::{Places, SwitchoverPath};
 use kubectl_stateful::model::{Place, Role, entry_names};
 
 use super::redis::{REDIS, WITH_SENTINEL, redis_cli, start_with_data};

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use kubectl_stateful::engine::Engine;
+use kubectl_stateful::engine_api::Engine;
 use kubectl_stateful::engines::by_name;
 use kubectl_stateful::model::{ClaimTemplate, ContainerSpec, Meta, Pod as PodModel, Workload};
 

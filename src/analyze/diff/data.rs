@@ -5,7 +5,7 @@ use crate::analyze::deployed_databases;
 use crate::analyze::facts::data_place::{Displacement, Place, Templates, claim_of};
 use crate::analyze::facts::route::{future_pod, suggests_reads};
 use crate::analyze::facts::upgrade::{Servers, short_image};
-use crate::engine::{Compatibility, Engine};
+use crate::engine_api::{Compatibility, Engine};
 use crate::engines;
 use crate::model::{
     Call, Claim, ClaimName, Command, ContainerSpec, Pod, PodName, Request, SetSpec, Severity,

@@ -22,7 +22,7 @@ use serde::Serialize;
 
 use super::facts::Row;
 use super::{Analysis, Criteria};
-use crate::engine::Engine;
+use crate::engine_api::Engine;
 use crate::engines;
 use crate::model::{
     Call, Claim, Command, Manifests, Meta, Namespace, Pod, PodName, RELEASE_ANNOTATION, Remedy,

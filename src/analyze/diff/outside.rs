@@ -6,7 +6,7 @@ use crate::analyze::deployed_databases;
 use crate::analyze::facts::data_place::Place;
 use crate::analyze::facts::outside::{DeployedDatabase, server_of};
 use crate::analyze::facts::upgrade::Servers;
-use crate::engine::Engine;
+use crate::engine_api::Engine;
 use crate::engines;
 use crate::model::{
     Claim, ContainerSpec, Deployment, PodTemplate, Severity, Subject, Topology, Workload,

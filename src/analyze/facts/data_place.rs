@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::engine::Engine;
+use crate::engine_api::Engine;
 use crate::engines;
 use crate::model::{ContainerSpec, Pod, Workload, mount_containing};
 use crate::phrase::name_or_quote;

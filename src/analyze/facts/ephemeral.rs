@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::context::{OrdinalContext, SetContext};
-use crate::engine::inner_mounts;
+use crate::engine_api::inner_mounts;
 use crate::engines;
 use crate::model::{
     ContainerSpec, EphemeralKind, Known, Member, Pod, Recognised, Resource, Topology,

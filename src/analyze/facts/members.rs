@@ -2,7 +2,7 @@
 
 use super::context::DatabaseContext;
 use crate::analyze::Criteria;
-use crate::engine::Engine;
+use crate::engine_api::Engine;
 use crate::engines;
 use crate::model::{Known, Member, Obstacle, ProbeOutput, Recognised, Resource, Topology};
 

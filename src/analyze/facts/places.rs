@@ -9,7 +9,7 @@ use std::path::Path;
 
 use super::ephemeral::{EMPTY_VOLUME_BYTES, MEASURED_SECONDS};
 use super::leadership::is_receiving;
-use crate::engine::Engine;
+use crate::engine_api::Engine;
 use crate::model::{
     Applies, ContainerName, ContainerSpec, DataPlace, EntryKind, EphemeralKind, EphemeralVolume,
     Files, FilesKind, Known, Member, Place, PlaceContent, PlaceKind, Pod, PodName, Role,

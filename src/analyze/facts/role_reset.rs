@@ -3,7 +3,7 @@
 use super::context::{DatabaseContext, OrdinalContext, SetContext};
 use super::leadership::is_receiving;
 use crate::analyze::{is_primary_label, is_replica_label};
-use crate::engine::{Engine, ProbeAnswers};
+use crate::engine_api::{Engine, ProbeAnswers};
 use crate::engines;
 use crate::model::{Authority, Member, Role, RoleVariable, Topology, Workload};
 use crate::phrase::list;

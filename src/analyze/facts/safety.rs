@@ -12,7 +12,7 @@ use crate::model::ObjectionKind::{Permanent, Unknowable};
 use crate::model::{
     Code, Known, Member, Needs, Objection, PodManagement, Resource, Role, Rule, Topology,
 };
-use crate::{engine, engines, phrase};
+use crate::{engine_api, engines, phrase};
 
 /// The inputs of the safety checks.
 pub(crate) struct SafetyCheck<'s, 'a> {
@@ -326,7 +326,7 @@ impl SafetyCheck<'_, '_> {
         match role {
             Some(Known::Value(role)) => {
                 self.check_terminating_peers(*role, found);
-                for one in engine::blockers(self.topology, &ordinal.name) {
+                for one in engine_api::blockers(self.topology, &ordinal.name) {
                     // Without a replica, the primary still serves all data.
                     let is_last_replica = one.rule == Rule::LastCopy && *role == Role::Replica;
                     found.push(self.shortage(if is_last_replica {

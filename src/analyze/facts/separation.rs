@@ -5,7 +5,7 @@ use itertools::Itertools;
 
 use super::context::{DatabaseContext, OrdinalContext, SetContext};
 use super::route::is_for_writes;
-use crate::engine::Engine;
+use crate::engine_api::Engine;
 use crate::engines;
 use crate::model::{
     Authority, ClaimName, ContainerSpec, Member, NodeName, Pod, Role, Separation, Topology,

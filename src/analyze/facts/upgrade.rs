@@ -1,8 +1,8 @@
 //! Whether the server of another pod template can open the data. `diff`, `rollout` and `status`
 //! share this judgement.
 
-use crate::engine::upgrade::is_same_image;
-use crate::engine::{Compatibility, Engine};
+use crate::engine_api::upgrade::is_same_image;
+use crate::engine_api::{Compatibility, Engine};
 use crate::engines;
 use crate::model::{ContainerSpec, Pod, Topology, Workload};
 use crate::phrase::name_or_quote;

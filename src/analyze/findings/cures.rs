@@ -9,7 +9,7 @@ use super::storage::reload;
 use super::template::TemplateCure;
 use crate::analyze::facts::context::{OrdinalContext, SetContext};
 use crate::analyze::facts::{owners, revisions};
-use crate::engine::data_directory::DataFormat;
+use crate::engine_api::data_directory::DataFormat;
 use crate::engines;
 use crate::model::{Call, Change, Command, ContainerSpec, Pod, Request, Topology, VolumeSource};
 use crate::phrase::{is_plain, kubectl};

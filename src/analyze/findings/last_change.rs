@@ -5,7 +5,7 @@ use super::cures::Troubled;
 use super::template::put_first;
 use crate::analyze::facts::context::{OrdinalContext, SetContext};
 use crate::analyze::facts::upgrade::short_image;
-use crate::engine::Compatibility;
+use crate::engine_api::Compatibility;
 use crate::engines;
 use crate::model::{Code, Finding, LastChange, Phase, Remedy, Request, Severity};
 

@@ -11,7 +11,7 @@
 #   cumulative  all such rows that match add their options
 #   suspect   a finding with this code, if there is one, is the cause of this one
 #   why       replaces the consequence
-#   options   "ACTION", "ACTION => COMMAND" or "ACTION => COMMAND; REMARK". The remark is left out if `advise` withholds the command.
+#   options   "ACTION", "ACTION => COMMAND" or "ACTION => COMMAND; REMARK". The remark is left out if `suggestions` withholds the command.
 #             A command that only reads is written out, without "kubectl". One that changes something has a name (`Named`), such as
 #             FAILOVER or DELETE_POD, and its condition in the action.
 #             Repairs in place (`Cure`) are written like "DEBUG postgres-lock", with a script of repairs.yaml, or like "EXEC resume-replay", with a repair of the engine.

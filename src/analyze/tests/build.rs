@@ -11,7 +11,6 @@ use crate::analyze::facts::{Facts, Row, Safe};
 use crate::analyze::report::{MergedFinding, Report};
 use crate::analyze::{AnalysedDatabase, Criteria, DEFAULT_MAX_LAG_BYTES, analyse};
 use crate::model::*;
-use crate::planner::Situation;
 
 pub(crate) const GIB: u64 = 1 << 30;
 
@@ -438,21 +437,6 @@ impl TestCluster {
     }
 
     /// What the planner gets.
-    pub(crate) fn situation(&self) -> Situation<'_> {
-        Situation {
-            snapshot: &self.snapshot,
-            workload: &self.snapshot.workloads[0],
-            sets: vec![(&self.snapshot.workloads[0], self.facts().head)],
-            database: self.facts(),
-            routes: crate::analyze::facts::route::Routes::default(),
-            nodes: crate::analyze::facts::NodeIndex::new(&self.snapshot.nodes),
-            topology: self.topology.clone(),
-            engine: crate::engines::by_name("postgres").expect("PostgreSQL"),
-            container: None,
-            max_lag_bytes: 16 << 20,
-        }
-    }
-
     pub(crate) fn facts(&self) -> Facts {
         self.analysed()
             .seen_from(&self.snapshot.workloads[0].meta.uid)

@@ -1,7 +1,7 @@
 //! `adopt`
 
 use crate::cli::flags::PlanFlags;
-use crate::engine::data_directory::parse_path;
+use crate::engine_api::data_directory::parse_path;
 use crate::failure::Failure;
 use crate::model::{Namespace, VolumeSource, is_name};
 use crate::workflow::context::Context;

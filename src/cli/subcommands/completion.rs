@@ -4,7 +4,7 @@ use clap::ValueEnum;
 use clap_complete::env::{Bash, EnvCompleter, Fish, Powershell, Zsh};
 
 use crate::failure::{Failure, FailureKind};
-use crate::ui::Written;
+use crate::terminal::Written;
 use crate::workflow::context::Context;
 
 /// The script that kubectl runs to complete a plugin. It must be on PATH as

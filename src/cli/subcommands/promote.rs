@@ -2,7 +2,7 @@
 
 use crate::cli::flags::{PlanFlags, StepFlags};
 use crate::cli::values::parse_size;
-use crate::engine::{AcceptedLoss, SwitchoverPath};
+use crate::engine_api::{AcceptedLoss, SwitchoverPath};
 use crate::failure::Failure;
 use crate::planner::Promote;
 use crate::workflow::context::Context;

@@ -3,7 +3,7 @@
 
 use super::removal::belongs_to;
 use super::topology::read_pods;
-use crate::engine::{Addition, AdditionRequest, OldVolume, ProbeAnswers};
+use crate::engine_api::{Addition, AdditionRequest, OldVolume, ProbeAnswers};
 
 /// Plans the addition of a node.
 pub(super) fn addition(answers: &ProbeAnswers<'_>, _: &AdditionRequest<'_>) -> Addition {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::engine::answer::{self, identifier};
+use crate::engine_api::answer::{self, identifier};
 use crate::model::Known;
 
 /// The cluster as one node reports it.

@@ -5,7 +5,7 @@ use itertools::Itertools;
 use super::description::Replication;
 use super::ring::{Liveness, Phase};
 use super::topology::{ProbedPod, ProbedPods, RingMember, RingView, dead_without_pod};
-use crate::engine::addition::restarting_non_members;
+use crate::engine_api::addition::restarting_non_members;
 use crate::model::{Code, Finding, Known, Severity, Variant, Workload};
 use crate::phrase::{agree, few};
 

@@ -22,9 +22,9 @@ mod topology;
 #[cfg(test)]
 mod tests;
 
-use crate::engine::condition::{WithId, judge};
-use crate::engine::fingerprint::Fingerprint;
-use crate::engine::{
+use crate::engine_api::condition::{WithId, judge};
+use crate::engine_api::fingerprint::Fingerprint;
+use crate::engine_api::{
     AdditionMethod, Engine, FixedSettings, Maintenance, Operations, RemovalMethod, Restart, Resync,
 };
 

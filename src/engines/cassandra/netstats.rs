@@ -1,6 +1,6 @@
 //! Mode and streams of a node (`nodetool netstats`).
 
-use crate::engine::answer::identifier;
+use crate::engine_api::answer::identifier;
 use crate::model::Measure;
 
 /// Mode and streams of one node.

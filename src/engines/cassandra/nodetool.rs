@@ -1,11 +1,11 @@
 //! The nodetool probes and their output.
 
-use crate::engine::clients::Clients;
-use crate::engine::operation::Parameter::{Name, Word};
-use crate::engine::operation::operations;
-use crate::engine::repair::Repair;
-use crate::engine::script::{change_argv, probe_argv};
-use crate::engine::{ProbeAnswers, StopRequest, answer};
+use crate::engine_api::clients::Clients;
+use crate::engine_api::operation::Parameter::{Name, Word};
+use crate::engine_api::operation::operations;
+use crate::engine_api::repair::Repair;
+use crate::engine_api::script::{change_argv, probe_argv};
+use crate::engine_api::{ProbeAnswers, StopRequest, answer};
 use crate::model::{ContainerName, Pod, Probe, ProbeOutput};
 use crate::plan::{AppliedWhen, Check, Effect, PodIs, Step, Undo};
 

@@ -8,8 +8,8 @@
 use super::nodetool::{FIND_NEW_NODE, REMOVE_DEAD_NODE, REPAIR_NEW_NODE};
 use super::ring::Liveness;
 use super::topology::{RingMember, RingView, read_pods};
-use crate::engine::removal::no_resync;
-use crate::engine::{MemberServer, ProbeAnswers, Rebuild, RebuildRequest};
+use crate::engine_api::removal::no_resync;
+use crate::engine_api::{MemberServer, ProbeAnswers, Rebuild, RebuildRequest};
 use crate::model::{Code, Objection, Rule};
 use crate::phrase::few;
 use crate::plan::{Effect, Step, Undo};

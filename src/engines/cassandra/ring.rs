@@ -1,5 +1,5 @@
 //! The ring as one node sees it (`nodetool status`).
-use crate::engine::answer::{self, identifier};
+use crate::engine_api::answer::{self, identifier};
 
 /// The members of the ring, in nodetool's order.
 #[derive(Clone, Debug, PartialEq, Eq)]

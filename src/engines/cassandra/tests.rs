@@ -1,5 +1,5 @@
 use super::{ENGINE, nodetool};
-use crate::engine::ProbeAnswers;
+use crate::engine_api::ProbeAnswers;
 use crate::engines::recognise;
 use crate::engines::tests::{
     blockers_of, findings_of, judge, objection_texts, pod, probe_stdout, read, recorded_outputs,

@@ -11,8 +11,8 @@ use super::netstats::Netstats;
 use super::nodetool::{Query, output_of};
 use super::ring::{self, Liveness, Phase, Ring};
 use super::{findings, objections};
-use crate::engine::peers::unresponsive_peers;
-use crate::engine::{ClusterProbe, probed};
+use crate::engine_api::peers::unresponsive_peers;
+use crate::engine_api::{ClusterProbe, probed};
 use crate::model::{Known, Member, Pod, ProbeOutput, Role, Sessions, Topology, Workload};
 
 /// Why the members of the ring are unknown.

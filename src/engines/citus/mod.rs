@@ -15,13 +15,13 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
-use crate::engine::addition::unlisted_member;
-use crate::engine::answer::{self, identifier, stdout_of};
-use crate::engine::condition::judge;
-use crate::engine::fingerprint::{Fingerprint, Recognition};
-use crate::engine::probed::ProbedPod;
-use crate::engine::script::probe_argv;
-use crate::engine::{
+use crate::engine_api::addition::unlisted_member;
+use crate::engine_api::answer::{self, identifier, stdout_of};
+use crate::engine_api::condition::judge;
+use crate::engine_api::fingerprint::{Fingerprint, Recognition};
+use crate::engine_api::probed::ProbedPod;
+use crate::engine_api::script::probe_argv;
+use crate::engine_api::{
     AdditionMethod, Copies, Engine, Evidence, LeaderTransfer, Promoter, RemovalMethod,
 };
 use crate::engines::postgres;

@@ -1,8 +1,8 @@
 //! The statements that change `pg_dist_node` or move shards. A node is given as host and port.
 
-use crate::engine::operation::Parameter::{Host, Number};
-use crate::engine::operation::operations;
-use crate::engine::script::change_argv;
+use crate::engine_api::operation::Parameter::{Host, Number};
+use crate::engine_api::operation::operations;
+use crate::engine_api::script::change_argv;
 
 /// Runs a statement that changes something. If the connection is lost (exit code 2), it is unknown
 /// what was changed.

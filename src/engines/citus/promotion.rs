@@ -4,8 +4,8 @@
 use super::operations::{UPDATE_COORDINATOR, UPDATE_WORKER};
 use super::removal::{NodeCheck, NodeState};
 use super::{NodeList, metadata};
-use crate::engine::condition::Condition;
-use crate::engine::{ProbeAnswers, Promotion, PromotionMethods, PromotionRequest};
+use crate::engine_api::condition::Condition;
+use crate::engine_api::{ProbeAnswers, Promotion, PromotionMethods, PromotionRequest};
 use crate::engines::postgres;
 use crate::model::{Rule, is_at};
 use crate::plan::{Step, Timeout, Undo};

@@ -5,10 +5,12 @@ use serde::{Deserialize, Serialize};
 
 use super::operations::{ADD_NODE, ALLOW_SHARDS, DRAIN, REMOVE_NODE};
 use super::{CitusNode, NodeList, metadata};
-use crate::engine::condition::Condition;
-use crate::engine::operation::Definition;
-use crate::engine::removal::{ClusterAdmin, last_pod, none_remaining, observed_undo, passes_if};
-use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
+use crate::engine_api::condition::Condition;
+use crate::engine_api::operation::Definition;
+use crate::engine_api::removal::{
+    ClusterAdmin, last_pod, none_remaining, observed_undo, passes_if,
+};
+use crate::engine_api::{ProbeAnswers, Removal, RemovalRequest};
 use crate::engines::postgres;
 use crate::model::{Known, Pod, Role, Rule, Verdict};
 use crate::plan::{AppliedWhen, Check, Effect, Step, Timeout};

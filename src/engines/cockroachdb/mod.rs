@@ -10,14 +10,14 @@ mod tests;
 
 use std::collections::BTreeMap;
 
-use crate::engine::addition::restarting_non_members;
-use crate::engine::answer::{self, identifier};
-use crate::engine::condition::{WithId, judge};
-use crate::engine::fingerprint::Fingerprint;
-use crate::engine::peers::{self, Peer};
-use crate::engine::script::single_probe;
-use crate::engine::sections::Sections;
-use crate::engine::{
+use crate::engine_api::addition::restarting_non_members;
+use crate::engine_api::answer::{self, identifier};
+use crate::engine_api::condition::{WithId, judge};
+use crate::engine_api::fingerprint::Fingerprint;
+use crate::engine_api::peers::{self, Peer};
+use crate::engine_api::script::single_probe;
+use crate::engine_api::sections::Sections;
+use crate::engine_api::{
     AdditionMethod, Engine, FixedSettings, Joining, LeaderTransfer, RemovalMethod, Resync, probed,
 };
 use crate::model::{Known, Objection, Part, PartCopy, Pod, ProbeOutput, Rule, Topology, Workload};

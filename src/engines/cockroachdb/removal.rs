@@ -7,16 +7,16 @@
 use serde::{Deserialize, Serialize};
 
 use super::{ListedNode, SCRIPT, node_of_pod, nodes};
-use crate::engine::answer::identifier;
-use crate::engine::condition::{Condition, WithId};
-use crate::engine::operation::Parameter::Number;
-use crate::engine::operation::operations;
-use crate::engine::probed::ProbedPod;
-use crate::engine::removal::{
+use crate::engine_api::answer::identifier;
+use crate::engine_api::condition::{Condition, WithId};
+use crate::engine_api::operation::Parameter::Number;
+use crate::engine_api::operation::operations;
+use crate::engine_api::probed::ProbedPod;
+use crate::engine_api::removal::{
     ClusterAdmin, current_objections, none_remaining, observed_undo, passes_if,
 };
-use crate::engine::script::change_argv;
-use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
+use crate::engine_api::script::change_argv;
+use crate::engine_api::{ProbeAnswers, Removal, RemovalRequest};
 use crate::model::{Known, Objection, Pod, Rule, Verdict};
 use crate::phrase::count;
 use crate::plan::{AppliedWhen, Check, Step, Timeout, Undo};

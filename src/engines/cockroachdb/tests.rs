@@ -227,7 +227,7 @@ fn removal_checks_are_judged_by_the_node_list_of_the_others() {
 #[cfg(target_os = "linux")]
 #[test]
 fn the_status_is_read_from_the_sql_port_and_changes_are_sent_to_the_rpc_port() {
-    use crate::engine::script::{change_argv, probe_argv};
+    use crate::engine_api::script::{change_argv, probe_argv};
 
     let commands = [
         probe_argv(super::SCRIPT, &[]),

@@ -8,15 +8,15 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
-use crate::engine::answer::{self, common_value, identifier, stdout_of};
-use crate::engine::fingerprint::Fingerprint;
-use crate::engine::operation::Parameter::Text;
-use crate::engine::operation::operations;
-use crate::engine::probed::{self, ProbedPod, ProbedPods};
-use crate::engine::voting_group::{
+use crate::engine_api::answer::{self, common_value, identifier, stdout_of};
+use crate::engine_api::fingerprint::Fingerprint;
+use crate::engine_api::operation::Parameter::Text;
+use crate::engine_api::operation::operations;
+use crate::engine_api::probed::{self, ProbedPod, ProbedPods};
+use crate::engine_api::voting_group::{
     MemberReport, RaftRole, RoleNames, VoterRemoval, VotingGroup, VotingMember, host,
 };
-use crate::engine::{AdditionMethod, Engine, LeaderTransfer, RemovalMethod, Resync};
+use crate::engine_api::{AdditionMethod, Engine, LeaderTransfer, RemovalMethod, Resync};
 use crate::model::{ContainerName, Known, Pod, Probe, ProbeOutput, Topology, Workload};
 use crate::phrase::text;
 

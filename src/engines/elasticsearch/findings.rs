@@ -2,8 +2,8 @@
 
 use super::node::Settings;
 use super::topology::{ClusterView, ProbedPods, Product};
-use crate::engine::answer::identifier;
-use crate::engine::voting_group::leaderless_findings;
+use crate::engine_api::answer::identifier;
+use crate::engine_api::voting_group::leaderless_findings;
 use crate::model::{Code, Finding, Known, Severity, Variant, Workload};
 use crate::phrase::{count, few};
 

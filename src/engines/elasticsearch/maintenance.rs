@@ -13,10 +13,10 @@ use super::node::Settings;
 use super::operations::SET_ALLOCATION;
 use super::removal::{DRAIN_TIMEOUT, ENABLE, check_allocation_enabled, judge_reported, unknown};
 use super::topology::{ClusterView, ProbedPods, read_pods};
-use crate::engine::answer::identifier;
-use crate::engine::condition::Condition;
-use crate::engine::removal::passes_if;
-use crate::engine::{Maintenance, ProbeAnswers, StopRequest};
+use crate::engine_api::answer::identifier;
+use crate::engine_api::condition::Condition;
+use crate::engine_api::removal::passes_if;
+use crate::engine_api::{Maintenance, ProbeAnswers, StopRequest};
 use crate::model::{Known, Objection, Rule, Verdict};
 use crate::plan::{AppliedWhen, Returns, Step, Undo, When};
 

@@ -18,9 +18,9 @@ mod watermark;
 #[cfg(test)]
 mod tests;
 
-use crate::engine::condition::{WithId, judge};
-use crate::engine::fingerprint::Fingerprint;
-use crate::engine::{
+use crate::engine_api::condition::{WithId, judge};
+use crate::engine_api::fingerprint::Fingerprint;
+use crate::engine_api::{
     Addition, AdditionMethod, Engine, FixedSettings, OldVolume, RemovalMethod, Restart, Resync,
 };
 
@@ -77,7 +77,7 @@ pub(super) const ENGINE: Engine = Engine {
         ..Restart::PLAIN
     },
     resync: Resync::Planned(|_, _| {
-        crate::engine::Rebuild::by_template(
+        crate::engine_api::Rebuild::by_template(
             "starts a new cluster if only it is in the initial master nodes",
         )
     }),

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-use crate::engine::script::probe_argv;
-use crate::engine::{ClusterProbe, answer};
+use crate::engine_api::script::probe_argv;
+use crate::engine_api::{ClusterProbe, answer};
 use crate::model::{ContainerName, Known, Pod, Probe, ProbeOutput};
 use crate::phrase::Quote;
 

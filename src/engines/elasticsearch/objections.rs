@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::topology::{ClusterView, ProbedPod, ProbedPods};
-use crate::engine::answer::identifier;
+use crate::engine_api::answer::identifier;
 use crate::model::{Known, Objection, Part, PartCopy, Rule};
 use crate::phrase::count;
 

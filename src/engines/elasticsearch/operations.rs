@@ -3,11 +3,11 @@
 use serde_json::json;
 
 use super::removal::{ENABLE, EXCLUDE};
-use crate::engine::clients::{Clients, Cure, Trouble};
-use crate::engine::operation::Parameter::{Optional, Text, Word};
-use crate::engine::operation::operations;
-use crate::engine::repair::Repair;
-use crate::engine::script::change_argv;
+use crate::engine_api::clients::{Clients, Cure, Trouble};
+use crate::engine_api::operation::Parameter::{Optional, Text, Word};
+use crate::engine_api::operation::operations;
+use crate::engine_api::repair::Repair;
+use crate::engine_api::script::change_argv;
 
 /// Sends a request: method, path and body.
 const SCRIPT: &str = concat!(

@@ -8,10 +8,10 @@ use super::node::{ListedNode, Settings, movability};
 use super::operations::{CLEAR_VOTING_EXCLUSIONS, EXCLUDE_FROM_VOTING, SET_EXCLUSIONS};
 use super::topology::{ClusterView, ProbedPod, ProbedPods, read_pods};
 use super::{objections, watermark};
-use crate::engine::condition::{Condition, WithId};
-use crate::engine::removal::{ClusterAdmin, last_pod, observed_undo, passes_if};
-use crate::engine::shortage::quorum_at_risk;
-use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
+use crate::engine_api::condition::{Condition, WithId};
+use crate::engine_api::removal::{ClusterAdmin, last_pod, observed_undo, passes_if};
+use crate::engine_api::shortage::quorum_at_risk;
+use crate::engine_api::{ProbeAnswers, Removal, RemovalRequest};
 use crate::model::{Known, Measure, Objection, Rule, Verdict};
 use crate::phrase::{count, few, name_or_quote};
 use crate::plan::{Check, Step, Timeout, Undo};
@@ -108,7 +108,7 @@ fn current_objections(
             } else {
                 "the cluster must be green, with no shards relocating"
             };
-            crate::engine::removal::for_good(one).requirement(limit)
+            crate::engine_api::removal::for_good(one).requirement(limit)
         })
         .collect()
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Deserialize;
 
 use super::node;
-use crate::engine::answer::identifier;
+use crate::engine_api::answer::identifier;
 use crate::model::{Needs, Part, PartCopy, PodName};
 use crate::phrase::{count, few};
 

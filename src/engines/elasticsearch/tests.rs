@@ -1,5 +1,5 @@
 use super::ENGINE;
-use crate::engine::Maintenance;
+use crate::engine_api::Maintenance;
 use crate::engines::recognise;
 use crate::engines::tests::{
     blockers_of, findings_of, judge, objection_texts, plan_maintenance, pod, probe_stdout, read,

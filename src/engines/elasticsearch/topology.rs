@@ -8,9 +8,9 @@ use super::node::{
 use super::removal::stores_data;
 use super::shards::Shards;
 use super::{findings, objections};
-use crate::engine::answer::identifier;
-use crate::engine::peers::unresponsive_peers;
-use crate::engine::probed;
+use crate::engine_api::answer::identifier;
+use crate::engine_api::peers::unresponsive_peers;
+use crate::engine_api::probed;
 use crate::model::{
     ContainerSpec, Known, Member, Pod, ProbeOutput, Role, Sessions, Topology, Workload,
 };

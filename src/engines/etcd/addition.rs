@@ -11,10 +11,10 @@ use super::recovery::directories;
 use super::removal::{RemovalCheck, belongs_to, judge_members};
 use super::status::{ListedMember, hex, host};
 use super::topology::{member_list, read_pods};
-use crate::engine::condition::{Condition, WithId};
-use crate::engine::operation::Definition;
-use crate::engine::removal::{no_resync, observed_undo, passes_if};
-use crate::engine::{
+use crate::engine_api::condition::{Condition, WithId};
+use crate::engine_api::operation::Definition;
+use crate::engine_api::removal::{no_resync, observed_undo, passes_if};
+use crate::engine_api::{
     Addition, AdditionRequest, HelperTask, MemberServer, OldVolume, ProbeAnswers, Rebuild,
     RebuildRequest,
 };

@@ -1,10 +1,10 @@
 //! The etcdctl probes and the command line of etcdctl.
 
 use super::status::{ListedMember, hex};
-use crate::engine::operation::Parameter::{self, Host, OneOf, Optional, Path, Text, Word};
-use crate::engine::operation::{Definition, operations};
-use crate::engine::script::{change_argv, console_argv, probe_argv};
-use crate::engine::{Lookup, answer};
+use crate::engine_api::operation::Parameter::{self, Host, OneOf, Optional, Path, Text, Word};
+use crate::engine_api::operation::{Definition, operations};
+use crate::engine_api::script::{change_argv, console_argv, probe_argv};
+use crate::engine_api::{Lookup, answer};
 use crate::model::{Answer, ContainerName, ContainerSpec, Pod, Probe, ProbeOutput, Workload};
 use crate::plan::Operation;
 

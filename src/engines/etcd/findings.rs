@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use super::removal::rejoin_hint;
 use super::topology::ProbedPods;
-use crate::engine::addition::scale_back_command;
-use crate::engine::answer::identifier;
-use crate::engine::voting_group::{Membership, RaftRole, VotingGroup, is_majority};
+use crate::engine_api::addition::scale_back_command;
+use crate::engine_api::answer::identifier;
+use crate::engine_api::voting_group::{Membership, RaftRole, VotingGroup, is_majority};
 use crate::model::{Code, Finding, Known, Pod, Severity, Workload};
 use crate::phrase::text;
 

@@ -6,9 +6,9 @@
 
 use super::client::{self, FORCE_NEW_CLUSTER, READ_POSITION, UPDATE_PEER_URL};
 use super::topology::{member_list, read_pods};
-use crate::engine::recovery::numbers;
-use crate::engine::voting_group::is_majority;
-use crate::engine::{DataPlace, HelperTask, ProbeAnswers, Recovery, Start, Survivor};
+use crate::engine_api::recovery::numbers;
+use crate::engine_api::voting_group::is_majority;
+use crate::engine_api::{DataPlace, HelperTask, ProbeAnswers, Recovery, Start, Survivor};
 use crate::model::{ContainerSpec, Objection, PodName, Rule};
 
 /// A position is the index of the last entry that a member knows to be committed. A forced cluster

@@ -9,10 +9,10 @@ use serde::{Deserialize, Serialize};
 
 use super::client;
 use super::topology::{read_pods, voting_group};
-use crate::engine::condition::{Condition, WithId};
-use crate::engine::removal::passes_if;
-use crate::engine::voting_group::{MemberReport, RaftRole, VotingGroup, VotingMember};
-use crate::engine::{
+use crate::engine_api::condition::{Condition, WithId};
+use crate::engine_api::removal::passes_if;
+use crate::engine_api::voting_group::{MemberReport, RaftRole, VotingGroup, VotingMember};
+use crate::engine_api::{
     MemberServer, ProbeAnswers, Removal, RemovalRequest, Transfer, TransferRequest,
 };
 use crate::model::{Objection, Pod, Rule, Verdict, Workload, is_at};

@@ -3,7 +3,7 @@
 
 use serde::Deserialize;
 
-use crate::engine::answer;
+use crate::engine_api::answer;
 use crate::model::Pod;
 
 /// Status of a member.

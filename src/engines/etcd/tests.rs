@@ -1,5 +1,5 @@
 use super::ENGINE;
-use crate::engine::ProbeAnswers;
+use crate::engine_api::ProbeAnswers;
 use crate::engines::recognise;
 use crate::engines::tests::{
     blockers_of, findings_of, objection_texts, pod, probe_result, probe_stdout, read,
@@ -217,7 +217,7 @@ fn with_several_endpoints_the_own_status_is_read_even_when_another_member_is_dow
     );
 }
 
-fn plan_removal(scene: &str, responding: &[&str]) -> crate::engine::Removal {
+fn plan_removal(scene: &str, responding: &[&str]) -> crate::engine_api::Removal {
     removal(
         &ENGINE,
         &THREE.map(pod),

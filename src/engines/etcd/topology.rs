@@ -6,8 +6,10 @@ use super::client::{Query, output_of};
 use super::findings;
 use super::removal::rejoin_hint;
 use super::status::{ListedMember, Status, hex, host};
-use crate::engine::probed;
-use crate::engine::voting_group::{MemberReport, RaftRole, RoleNames, VotingGroup, VotingMember};
+use crate::engine_api::probed;
+use crate::engine_api::voting_group::{
+    MemberReport, RaftRole, RoleNames, VotingGroup, VotingMember,
+};
 use crate::model::{Known, Member, Pod, ProbeOutput, Topology, Workload};
 
 /// etcd's terms for the roles.

@@ -4,8 +4,8 @@
 //! The value of each annotation is a command as a JSON array. It runs without a shell, unless it
 //! starts one. `{pod}` stands for the pod to be removed.
 
-use crate::engine::operation::Parameter::{OneOf, Word};
-use crate::engine::operation::operations;
+use crate::engine_api::operation::Parameter::{OneOf, Word};
+use crate::engine_api::operation::operations;
 use crate::model::Workload;
 use crate::phrase::mask;
 use crate::plan::Operation;

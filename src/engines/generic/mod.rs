@@ -3,9 +3,9 @@
 
 pub(super) mod hooks;
 
-use crate::engine::data_directory::DataFormat;
-use crate::engine::fingerprint::Recognition;
-use crate::engine::{
+use crate::engine_api::data_directory::DataFormat;
+use crate::engine_api::fingerprint::Recognition;
+use crate::engine_api::{
     AdditionMethod, Engine, Evidence, ProbeAnswers, Removal, RemovalMethod, RemovalRequest, answer,
 };
 use crate::model::{

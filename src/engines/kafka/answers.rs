@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::engine::answer::{self, identifier};
-use crate::engine::script::probe_argv;
-use crate::engine::sections::Sections;
-use crate::engine::{ClusterProbe, probed};
+use crate::engine_api::answer::{self, identifier};
+use crate::engine_api::script::probe_argv;
+use crate::engine_api::sections::Sections;
+use crate::engine_api::{ClusterProbe, probed};
 use crate::model::{ContainerName, Pod, Probe, ProbeOutput};
 use crate::phrase::few;
 

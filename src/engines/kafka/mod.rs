@@ -12,9 +12,9 @@ mod removal;
 mod tests;
 mod topology;
 
-use crate::engine::condition::{WithId, judge};
-use crate::engine::fingerprint::Fingerprint;
-use crate::engine::{
+use crate::engine_api::condition::{WithId, judge};
+use crate::engine_api::fingerprint::Fingerprint;
+use crate::engine_api::{
     Addition, AdditionMethod, Engine, FixedSettings, LeaderTransfer, OldVolume, Operations,
     RemovalMethod, Resync,
 };
@@ -64,7 +64,7 @@ pub(super) const ENGINE: Engine = Engine {
         "none is needed before a restart: a broker that stops hands over its partitions as fast by \
          itself",
     ),
-    resync: Resync::Planned(crate::engine::rebuild::unless_voter),
+    resync: Resync::Planned(crate::engine_api::rebuild::unless_voter),
     is_verified: true,
     role_probes: &[answers::SERVER, answers::TOPICS.id],
     operations: Operations {

@@ -8,13 +8,15 @@ use serde::{Deserialize, Serialize};
 use super::answers::{self, Partition, ProbedPod, ProbedPods, Voter, read_pods, running_brokers};
 use super::assignment::{self, Racks, count_racks};
 use super::topology::{controllers, in_sync};
-use crate::engine::condition::{Condition, WithId};
-use crate::engine::operation::Parameter::{Json, Number, Optional, Text, Word};
-use crate::engine::operation::operations;
-use crate::engine::removal::{ClusterAdmin, none_remaining, observed_undo, one_per_run, passes_if};
-use crate::engine::script::change_argv;
-use crate::engine::shortage::check_remaining_voters;
-use crate::engine::{Lookup, ProbeAnswers, Removal, RemovalRequest};
+use crate::engine_api::condition::{Condition, WithId};
+use crate::engine_api::operation::Parameter::{Json, Number, Optional, Text, Word};
+use crate::engine_api::operation::operations;
+use crate::engine_api::removal::{
+    ClusterAdmin, none_remaining, observed_undo, one_per_run, passes_if,
+};
+use crate::engine_api::script::change_argv;
+use crate::engine_api::shortage::check_remaining_voters;
+use crate::engine_api::{Lookup, ProbeAnswers, Removal, RemovalRequest};
 use crate::model::{Known, Objection, Part, PodName, Rule, Verdict};
 use crate::phrase::{bytes, count, few};
 use crate::plan::{AppliedWhen, Check, Effect, Operation, Step, Timeout, Undo, When};
@@ -287,7 +289,7 @@ fn throttled_topics(partitions: &[Partition<'_>]) -> Vec<String> {
         .collect();
     topics
         .into_iter()
-        .map(crate::engine::answer::identifier)
+        .map(crate::engine_api::answer::identifier)
         .collect()
 }
 

@@ -3,9 +3,9 @@
 use std::collections::{BTreeSet, HashSet};
 
 use super::answers::{Partition, ProbedPod, ProbedPods, Server, Voter, read_pods, running_brokers};
-use crate::engine::answer::identifier;
-use crate::engine::peers::{self, Peer};
-use crate::engine::unserved::data_without_writes;
+use crate::engine_api::answer::identifier;
+use crate::engine_api::peers::{self, Peer};
+use crate::engine_api::unserved::data_without_writes;
 use crate::model::{
     Code, Finding, Known, Needs, Part, PartCopy, Pod, ProbeOutput, Rule, Severity, Topology,
     Workload,

@@ -5,8 +5,8 @@ use super::Answer;
 use super::operations::{ADD, DESCRIBE, SEED};
 use super::recovery::{has_lost_vote, restore_vote};
 use super::removal::MemberState;
-use crate::engine::condition::{Condition, WithId};
-use crate::engine::{
+use crate::engine_api::condition::{Condition, WithId};
+use crate::engine_api::{
     Addition, AdditionRequest, HelperTask, MemberServer, OldVolume, ProbeAnswers, Rebuild,
     RebuildRequest,
 };

@@ -16,14 +16,14 @@ mod transfer;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use crate::engine::addition::{separate_cluster, unlisted_member};
-use crate::engine::answer::{self, identifier};
-use crate::engine::condition::{WithId, judge};
-use crate::engine::data_directory::DataFormat;
-use crate::engine::fingerprint::Fingerprint;
-use crate::engine::script::{console_argv, single_probe};
-use crate::engine::sections::Sections;
-use crate::engine::{
+use crate::engine_api::addition::{separate_cluster, unlisted_member};
+use crate::engine_api::answer::{self, identifier};
+use crate::engine_api::condition::{WithId, judge};
+use crate::engine_api::data_directory::DataFormat;
+use crate::engine_api::fingerprint::Fingerprint;
+use crate::engine_api::script::{console_argv, single_probe};
+use crate::engine_api::sections::Sections;
+use crate::engine_api::{
     AdditionMethod, Engine, FixedSettings, Joining, LeaderTransfer, Operations, RemovalMethod,
     Resync, probed,
 };

@@ -2,7 +2,7 @@
 
 use super::Answer;
 use super::clients::READDRESS_MEMBER;
-use crate::engine::answer::identifier;
+use crate::engine_api::answer::identifier;
 use crate::model::{Call, Code, Command, Finding, Pod, Severity, Workload};
 
 pub(super) fn find(workload: &Workload, pod: &Pod, answer: &Answer) -> Option<Finding> {

@@ -1,8 +1,8 @@
 //! The commands that plans can run.
 
-use crate::engine::operation::Parameter::{Host, Json, OneOf, Path, Word};
-use crate::engine::operation::{Definition, operations};
-use crate::engine::script::change_argv;
+use crate::engine_api::operation::Parameter::{Host, Json, OneOf, Path, Word};
+use crate::engine_api::operation::{Definition, operations};
+use crate::engine_api::script::change_argv;
 use crate::plan::HELPER_INPUT;
 
 /// Defines `evaluate`, for every script.

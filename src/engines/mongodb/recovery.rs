@@ -4,9 +4,11 @@
 
 use super::operations::{FORCE, READ_POSITION, RESTORE_VOTE};
 use super::{Answer, ConfiguredMember, OplogPosition};
-use crate::engine::recovery::numbers;
-use crate::engine::voting_group::is_majority;
-use crate::engine::{DataPlace, HelperTask, MemberServer, ProbeAnswers, Recovery, Start, Survivor};
+use crate::engine_api::recovery::numbers;
+use crate::engine_api::voting_group::is_majority;
+use crate::engine_api::{
+    DataPlace, HelperTask, MemberServer, ProbeAnswers, Recovery, Start, Survivor,
+};
 use crate::model::{Objection, PodName};
 use crate::plan::Effect;
 

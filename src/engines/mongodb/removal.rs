@@ -4,10 +4,10 @@ use serde::{Deserialize, Serialize};
 
 use super::operations::{ADD, REMOVE};
 use super::{Answer, ConfiguredMember, ProbedPod, ProbedPods, Status};
-use crate::engine::condition::{Condition, WithId};
-use crate::engine::removal::{ClusterAdmin, other_cluster, passes_if};
-use crate::engine::shortage::check_remaining_voters;
-use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
+use crate::engine_api::condition::{Condition, WithId};
+use crate::engine_api::removal::{ClusterAdmin, other_cluster, passes_if};
+use crate::engine_api::shortage::check_remaining_voters;
+use crate::engine_api::{ProbeAnswers, Removal, RemovalRequest};
 use crate::model::{Part, PartCopy, Verdict};
 use crate::plan::{AppliedWhen, Step, Timeout, Undo};
 

@@ -202,7 +202,7 @@ fn warnings_of_mongosh_are_not_part_of_the_output() {
         "mongosh",
         "echo 'Warning: Could not access file: ENOENT'; echo '# end'",
     )];
-    let argv = crate::engine::script::probe_argv(
+    let argv = crate::engine_api::script::probe_argv(
         &[super::operations::CLIENT, include_str!("probe.sh")].concat(),
         &[],
     );

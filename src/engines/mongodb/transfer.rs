@@ -3,7 +3,7 @@
 
 use super::operations::{FREEZE, STEP_DOWN};
 use super::{Answer, ConfiguredMember};
-use crate::engine::{MemberServer, ProbeAnswers, Transfer, TransferRequest};
+use crate::engine_api::{MemberServer, ProbeAnswers, Transfer, TransferRequest};
 use crate::model::{Objection, Rule};
 use crate::phrase::Text;
 use crate::plan::{Step, Timeout, Undo};
@@ -94,7 +94,7 @@ pub(super) fn transfer(
             format!(
                 "{} has a higher priority ({} against {}), and takes the role within a minute; \
                  `rs.reconfig()` changes priorities",
-                crate::engine::answer::identifier(name),
+                crate::engine_api::answer::identifier(name),
                 member.priority,
                 new.priority
             )

@@ -1,7 +1,7 @@
 //! A replication channel, as `SHOW REPLICA STATUS` (`SHOW SLAVE STATUS`) reports it.
 
 use super::result_tables::{Row, cell, filters};
-use crate::engine::answer::{self, identifier};
+use crate::engine_api::answer::{self, identifier};
 
 /// Prefix of the channels that Group Replication uses internally.
 const GROUP_CHANNEL_PREFIX: &str = "group_replication_";

@@ -3,7 +3,7 @@
 use super::probed_pod::{ProbedPods, source};
 use super::result_tables::{Row, cell};
 use super::server::Server;
-use crate::engine::answer::identifier;
+use crate::engine_api::answer::identifier;
 use crate::model::{Consumer, Positioning};
 
 /// A `Binlog Dump` thread in the process list.

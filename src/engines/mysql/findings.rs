@@ -8,7 +8,7 @@ use super::probed_pod::{ProbedPod, ProbedPods, source};
 use super::semi_sync;
 use super::server::Server;
 use super::topology::{main_channel, role};
-use crate::engine::RepairCall;
+use crate::engine_api::RepairCall;
 use crate::model::{Call, Code, Command, Finding, Pod, PodName, Request, Role, Severity};
 
 /// More errant transactions than this were not made by a start script.

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use super::findings;
 use super::probed_pod::{ProbedPod, ProbedPods, version};
 use super::server::Server;
-use crate::engine::answer::identifier;
+use crate::engine_api::answer::identifier;
 use crate::model::{
     Authority, Code, Finding, Known, Member, Objection, Role, Rule, Severity, Topology, Variant,
     Workload,

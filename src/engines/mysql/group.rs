@@ -6,8 +6,8 @@ use super::findings;
 use super::probed_pod::{ProbedPod, ProbedPods, version};
 use super::server::{GroupRow, Server};
 use super::topology::is_caught_up;
-use crate::engine::answer::identifier;
-use crate::engine::voting_group::is_majority;
+use crate::engine_api::answer::identifier;
+use crate::engine_api::voting_group::is_majority;
 use crate::model::{
     Authority, Code, Finding, Known, Lag, Member, Objection, Role, Rule, Severity, Subject,
     Topology, Variant, Workload,

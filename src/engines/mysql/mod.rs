@@ -32,11 +32,11 @@ mod topology;
 #[cfg(test)]
 mod tests;
 
-use crate::engine::condition::judge;
-use crate::engine::data_directory::DataFormat;
-use crate::engine::peers::unresponsive_peers;
-use crate::engine::script::console_argv;
-use crate::engine::{
+use crate::engine_api::condition::judge;
+use crate::engine_api::data_directory::DataFormat;
+use crate::engine_api::peers::unresponsive_peers;
+use crate::engine_api::script::console_argv;
+use crate::engine_api::{
     AdditionMethod, Copies, Engine, FailoverManager, FixedSettings, FollowEmpty, Joining,
     Operations, Promoter, RemovalMethod, Restart, Resync,
 };

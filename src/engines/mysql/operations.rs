@@ -1,8 +1,8 @@
 //! The commands that change MySQL or MariaDB, or whose output another command reads.
 
-use crate::engine::operation::Parameter::{self, Host, Number, OneOf, Path, Text, Word};
-use crate::engine::operation::{Definition, operations};
-use crate::engine::script::change_argv;
+use crate::engine_api::operation::Parameter::{self, Host, Number, OneOf, Path, Text, Word};
+use crate::engine_api::operation::{Definition, operations};
+use crate::engine_api::script::change_argv;
 use crate::plan::HELPER_INPUT;
 
 const CLIENT: &str = concat!(include_str!("../env_or_file.sh"), include_str!("client.sh"));

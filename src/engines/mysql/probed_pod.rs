@@ -2,8 +2,8 @@
 
 use super::channel::Channel;
 use super::server::{RegisteredReplica, Server};
-use crate::engine::answer::identifier;
-use crate::engine::probed;
+use crate::engine_api::answer::identifier;
+use crate::engine_api::probed;
 use crate::model::{Known, Pod, ProbeOutput};
 
 /// A pod and the state of its server.

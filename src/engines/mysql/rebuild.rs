@@ -5,8 +5,8 @@ use super::operations;
 use super::probed_pod::ProbedPods;
 use super::promotion::{PromotionCheck, steps};
 use super::server::Server;
-use crate::engine::condition::Condition;
-use crate::engine::{
+use crate::engine_api::condition::Condition;
+use crate::engine_api::{
     Addition, AdditionRequest, HelperTask, MemberServer, OldVolume, ProbeAnswers, Rebuild,
     RebuildRequest,
 };

@@ -1,6 +1,6 @@
 //! How MySQL, MariaDB and their clusters are recognised.
 
-use crate::engine::fingerprint::Fingerprint;
+use crate::engine_api::fingerprint::Fingerprint;
 
 /// Words in the names of images that accompany a server: exporters, proxies, operators, clients.
 const SIDECAR_WORDS: &[&str] = &[

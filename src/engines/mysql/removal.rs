@@ -12,10 +12,10 @@ use super::channel::Channel;
 use super::probed_pod::{ProbedPod, ProbedPods};
 use super::server::Server;
 use super::{findings, galera, group, read_pods};
-use crate::engine::condition::Condition;
-use crate::engine::removal::{check_no_followers, for_good};
-use crate::engine::shortage::quorum_at_risk;
-use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
+use crate::engine_api::condition::Condition;
+use crate::engine_api::removal::{check_no_followers, for_good};
+use crate::engine_api::shortage::quorum_at_risk;
+use crate::engine_api::{ProbeAnswers, Removal, RemovalRequest};
 use crate::model::{Known, Objection, ObjectionKind, Role, Rule, Verdict};
 
 /// Returns the objections against removing a member, and the checks after its removal.

@@ -2,7 +2,7 @@
 
 use super::server::Server;
 use super::{operations, preconditions};
-use crate::engine::{Maintenance, MemberServer, ProbeAnswers, RemovalRequest, StopRequest};
+use crate::engine_api::{Maintenance, MemberServer, ProbeAnswers, RemovalRequest, StopRequest};
 use crate::model::{PodName, Rule};
 use crate::phrase::{Text, text};
 use crate::plan::{Step, Timeout, Undo};

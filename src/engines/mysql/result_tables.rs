@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::engine::answer::{REMOVED, identifier, unique_by_name};
+use crate::engine_api::answer::{REMOVED, identifier, unique_by_name};
 
 /// Column header of the line that has the name of the next table.
 const TABLE_MARKER: &str = "kubectl_stateful";

@@ -7,9 +7,9 @@ use super::consumers::DumpThread;
 use super::history::Gtids;
 use super::preconditions::SlowSession;
 use super::result_tables::{ResultTables, Row, cell, filters};
-use crate::engine::answer;
-use crate::engine::operation::Parameter;
-use crate::engine::script::probe_argv;
+use crate::engine_api::answer;
+use crate::engine_api::operation::Parameter;
+use crate::engine_api::script::probe_argv;
 use crate::model::{
     Connections, ContainerName, Known, OlderDirectory, Pod, Probe, ProbeOutput, Sessions,
 };

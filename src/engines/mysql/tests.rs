@@ -1,5 +1,5 @@
 use super::{MARIADB, MYSQL, server};
-use crate::engine::{ProbeAnswers, RemovalRequest};
+use crate::engine_api::{ProbeAnswers, RemovalRequest};
 use crate::engines::tests::{pod, probe_result, probe_stdout, read, recorded, roles, without_pod};
 use crate::model::{
     Answer, Code, ContainerSpec, Finding, Known, Lag, Member, ObjectionKind, Pod, ProbeOutput,

@@ -9,7 +9,7 @@ use super::probed_pod::{
 };
 use super::server::{RegisteredReplica, Server};
 use super::{findings, semi_sync};
-use crate::engine::answer::identifier;
+use crate::engine_api::answer::identifier;
 use crate::model::{Authority, Known, Lag, Member, Role, SyncRule, SyncState, Topology};
 
 /// The primary and its server, or the reason why there is none to compare with.

@@ -13,10 +13,10 @@ mod topology;
 #[cfg(test)]
 mod tests;
 
-use crate::engine::condition::{WithId, judge};
-use crate::engine::data_directory::DataFormat;
-use crate::engine::fingerprint::Fingerprint;
-use crate::engine::{Engine, LeaderTransfer, RemovalMethod, Resync};
+use crate::engine_api::condition::{WithId, judge};
+use crate::engine_api::data_directory::DataFormat;
+use crate::engine_api::fingerprint::Fingerprint;
+use crate::engine_api::{Engine, LeaderTransfer, RemovalMethod, Resync};
 
 /// How a workload is recognised as NATS.
 const FINGERPRINT: Fingerprint = Fingerprint {

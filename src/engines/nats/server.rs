@@ -2,8 +2,8 @@
 
 use serde::Deserialize;
 
-use crate::engine::script::probe_argv;
-use crate::engine::sections::Sections;
+use crate::engine_api::script::probe_argv;
+use crate::engine_api::sections::Sections;
 use crate::model::{ContainerName, Pod, Probe, ProbeOutput};
 
 /// Queries the server.

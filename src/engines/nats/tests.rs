@@ -103,7 +103,7 @@ fn without_a_quorum_there_is_no_meta_leader() {
     );
 }
 
-fn plan_removal(name: &str, outputs: &[ProbeOutput]) -> crate::engine::Removal {
+fn plan_removal(name: &str, outputs: &[ProbeOutput]) -> crate::engine_api::Removal {
     let remaining: Vec<&str> = ALL.into_iter().filter(|one| *one != name).collect();
     removal(&ENGINE, &ALL.map(pod), outputs, name, &remaining)
 }
@@ -243,7 +243,7 @@ fn the_login_is_that_of_the_system_account_in_either_format_of_the_configuration
         include_str!("client.sh")
     );
     let login = |config: &str| {
-        let argv = crate::engine::script::probe_argv(&script, &[config]);
+        let argv = crate::engine_api::script::probe_argv(&script, &[config]);
         let output = std::process::Command::new(&argv[0])
             .args(&argv[1..])
             .env("SECRET", r#"a"b"#)

@@ -1,10 +1,12 @@
 //! Combines the output of all servers.
 
 use super::server::{Answer, Group, Replica, Stream};
-use crate::engine::answer::identifier;
-use crate::engine::probed;
-use crate::engine::unserved::data_without_writes;
-use crate::engine::voting_group::{MemberReport, RaftRole, RoleNames, VotingGroup, VotingMember};
+use crate::engine_api::answer::identifier;
+use crate::engine_api::probed;
+use crate::engine_api::unserved::data_without_writes;
+use crate::engine_api::voting_group::{
+    MemberReport, RaftRole, RoleNames, VotingGroup, VotingMember,
+};
 use crate::model::{
     Known, Member, Needs, Objection, Part, PartCopy, Pod, ProbeOutput, Role, Rule, Sessions,
     Topology, Workload,

@@ -18,10 +18,10 @@ mod tests;
 use std::collections::BTreeSet;
 
 use super::postgres::ProbedPods;
-use crate::engine::answer::identifier;
-use crate::engine::condition::judge;
-use crate::engine::fingerprint::Recognition;
-use crate::engine::{
+use crate::engine_api::answer::identifier;
+use crate::engine_api::condition::judge;
+use crate::engine_api::fingerprint::Recognition;
+use crate::engine_api::{
     AdditionMethod, Copies, Engine, Evidence, FailoverManager, Promoter, RemovalMethod, Restart,
     Resync,
 };
@@ -48,7 +48,7 @@ pub(super) const ENGINE: Engine = Engine {
         judge::<postgres::RemovalCheck>,
     ],
     resync: Resync::Verified(|answers, request| {
-        postgres::archive_before_rebuild(answers, request, crate::engine::Rebuild::default())
+        postgres::archive_before_rebuild(answers, request, crate::engine_api::Rebuild::default())
     }),
     restart: Restart {
         maintenance: postgres::preconditions::maintenance,

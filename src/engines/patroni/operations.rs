@@ -2,9 +2,9 @@
 
 use serde_json::json;
 
-use crate::engine::operation::Parameter::{Optional, Word};
-use crate::engine::operation::operations;
-use crate::engine::script::change_argv;
+use crate::engine_api::operation::Parameter::{Optional, Word};
+use crate::engine_api::operation::operations;
+use crate::engine_api::script::change_argv;
 
 /// Concatenates the scripts of a command.
 macro_rules! script {

@@ -1,6 +1,6 @@
 //! Recognises Patroni, and finds its container in a pod.
 
-use crate::engine::fingerprint::{Evidence, Recognition, split_name};
+use crate::engine_api::fingerprint::{Evidence, Recognition, split_name};
 use crate::engines::postgres;
 use crate::model::{ContainerName, ContainerSpec, Pod, Workload};
 

@@ -3,9 +3,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::engine::condition::Condition;
-use crate::engine::removal::passes_if;
-use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
+use crate::engine_api::condition::Condition;
+use crate::engine_api::removal::passes_if;
+use crate::engine_api::{ProbeAnswers, Removal, RemovalRequest};
 use crate::engines::postgres;
 use crate::model::{Code, Known, Objection, Rule, Topology, Verdict};
 

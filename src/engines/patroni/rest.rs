@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::engine::answer;
-use crate::engine::script::probe_argv;
+use crate::engine_api::answer;
+use crate::engine_api::script::probe_argv;
 use crate::model::{ContainerName, Pod, Probe, ProbeOutput};
 
 /// Identifies the output of the query.

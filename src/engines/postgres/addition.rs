@@ -9,7 +9,7 @@ use super::promotion::{Address, create_slots, drop_unused_slots, replicate_from,
 use super::server::Server;
 use super::topology::{ProbedPods, read_pods};
 use super::{archive_before_rebuild, slots};
-use crate::engine::{
+use crate::engine_api::{
     Addition, AdditionRequest, HelperTask, MemberServer, OldVolume, ProbeAnswers, Rebuild,
     RebuildRequest,
 };

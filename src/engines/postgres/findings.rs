@@ -2,7 +2,7 @@
 
 use super::server::{Lsn, Server};
 use super::topology::ProbedPods;
-use crate::engine::answer::identifier;
+use crate::engine_api::answer::identifier;
 use crate::model::{
     Code, Command, Finding, Known, Member, Pod, PodName, Remedy, Request, Severity, Subject,
     Topology, Workload,

@@ -24,10 +24,10 @@ mod topology;
 #[cfg(test)]
 mod tests;
 
-use crate::engine::condition::judge;
-use crate::engine::data_directory::DataFormat;
-use crate::engine::script::console_argv;
-use crate::engine::{
+use crate::engine_api::condition::judge;
+use crate::engine_api::data_directory::DataFormat;
+use crate::engine_api::script::console_argv;
+use crate::engine_api::{
     AdditionMethod, Engine, FixedSettings, Joining, Operations, ProbeAnswers, Promoter,
     RemovalMethod, Restart, Resync,
 };

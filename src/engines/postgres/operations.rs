@@ -1,9 +1,9 @@
 //! The commands that change PostgreSQL, or whose output another command reads.
 
 use super::pgbouncer;
-use crate::engine::operation::Parameter::{Host, Number, OneOf, Optional, Path, Text, Word};
-use crate::engine::operation::{Definition, operations};
-use crate::engine::script::change_argv;
+use crate::engine_api::operation::Parameter::{Host, Number, OneOf, Optional, Path, Text, Word};
+use crate::engine_api::operation::{Definition, operations};
+use crate::engine_api::script::change_argv;
 use crate::plan::HELPER_INPUT;
 
 /// Seconds that the candidate waits for the end of the old primary's WAL.

@@ -1,8 +1,8 @@
 //! Pgpool-II in front of PostgreSQL. It keeps its own state of the members, so only a connection
 //! through it shows where writes go.
 
-use crate::engine::answer::quoted;
-use crate::engine::script::probe_argv;
+use crate::engine_api::answer::quoted;
+use crate::engine_api::script::probe_argv;
 use crate::model::{Answer, ContainerName, Probe, ProbeOutput, Recipient};
 
 /// Identifies the output of the probe.

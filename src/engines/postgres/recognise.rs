@@ -1,6 +1,6 @@
 //! Recognises PostgreSQL, and finds its container in a pod.
 
-use crate::engine::fingerprint::Fingerprint;
+use crate::engine_api::fingerprint::Fingerprint;
 
 pub(in crate::engines) const FINGERPRINT: Fingerprint = Fingerprint {
     labels: &[
@@ -59,7 +59,7 @@ pub(in crate::engines) const FINGERPRINT: Fingerprint = Fingerprint {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::engine::fingerprint::Recognition;
+    use crate::engine_api::fingerprint::Recognition;
     use crate::model::{ContainerSpec, Pod, Workload};
 
     fn spec(name: &str, image: &str, ports: &[u16], env: &[&str]) -> ContainerSpec {

@@ -6,8 +6,8 @@ use std::fmt;
 use serde::Deserialize;
 
 use super::archive::Archive;
-use crate::engine::answer;
-use crate::engine::script::probe_argv;
+use crate::engine_api::answer;
+use crate::engine_api::script::probe_argv;
 use crate::model::{Connections, ContainerName, Known, Pod, Probe, ProbeOutput, Sessions};
 
 /// Identifies the output of the query.

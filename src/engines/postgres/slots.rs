@@ -2,7 +2,7 @@
 
 use super::server::{Server, SlotRow};
 use super::topology::{ProbedPod, ProbedPods, slot_consumer};
-use crate::engine::answer::identifier;
+use crate::engine_api::answer::identifier;
 use crate::model::in_same_statefulset;
 use crate::phrase::list;
 

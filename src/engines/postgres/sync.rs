@@ -1,8 +1,8 @@
 //! `synchronous_standby_names`: the standbys that commits wait for.
 
 use super::server::{Server, Standby};
-use crate::engine::answer::quoted;
-use crate::engine::operation::Parameter;
+use crate::engine_api::answer::quoted;
+use crate::engine_api::operation::Parameter;
 use crate::model::{CopyState, Known, Needs, Part, PartCopy, PodName, SyncRule};
 
 /// Reads the primary's setting; `None` if commits wait for no standby.

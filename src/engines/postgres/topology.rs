@@ -5,8 +5,8 @@ use std::net::IpAddr;
 
 use super::server::{Server, SlotRow, Standby};
 use super::{findings, sync};
-use crate::engine::answer::identifier;
-use crate::engine::probed;
+use crate::engine_api::answer::identifier;
+use crate::engine_api::probed;
 use crate::model::{
     Authority, Known, Lag, Member, Objection, OlderDirectory, Pod, PodName, ProbeOutput, Role,
     Rule, Slot, SyncRule, SyncState, Topology,

@@ -5,8 +5,8 @@
 
 use super::answers::{NodeReport, Queue, discover_peers, read_pods};
 use super::removal::{REPLICATION_TIMEOUT, grow, is_serving};
-use crate::engine::removal::ClusterAdmin;
-use crate::engine::{Addition, AdditionRequest, OldVolume, ProbeAnswers};
+use crate::engine_api::removal::ClusterAdmin;
+use crate::engine_api::{Addition, AdditionRequest, OldVolume, ProbeAnswers};
 use crate::model::Rule;
 use crate::plan::{AppliedWhen, Check, SetHas, Step, Undo, When};
 

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
 
-use crate::engine::answer::identifier;
-use crate::engine::script::probe_argv;
-use crate::engine::sections::Sections;
-use crate::engine::voting_group::is_majority;
-use crate::engine::{ClusterProbe, probed};
+use crate::engine_api::answer::identifier;
+use crate::engine_api::script::probe_argv;
+use crate::engine_api::sections::Sections;
+use crate::engine_api::voting_group::is_majority;
+use crate::engine_api::{ClusterProbe, probed};
 use crate::model::{
     Answer, ContainerName, Needs, Part, PartCopy, Pod, PodName, Probe, ProbeOutput,
 };

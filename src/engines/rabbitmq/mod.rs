@@ -17,9 +17,9 @@ mod repairs;
 mod tests;
 mod topology;
 
-use crate::engine::condition::{WithId, judge};
-use crate::engine::fingerprint::Fingerprint;
-use crate::engine::{
+use crate::engine_api::condition::{WithId, judge};
+use crate::engine_api::fingerprint::Fingerprint;
+use crate::engine_api::{
     AdditionMethod, Engine, FixedSettings, LeaderTransfer, Maintenance, RemovalMethod, Restart,
     Resync,
 };

@@ -8,15 +8,15 @@ use serde::{Deserialize, Serialize};
 
 use super::answers::{ClusterView, NodeReport, ProbedPod, Queue, discover_peers, read_pods};
 use super::topology::{has_several_clusters, is_removed, pod_of};
-use crate::engine::condition::{Condition, WithId};
-use crate::engine::operation::Parameter::{NodeName, OneOf, Text};
-use crate::engine::operation::{Definition, operations};
-use crate::engine::removal::{
+use crate::engine_api::condition::{Condition, WithId};
+use crate::engine_api::operation::Parameter::{NodeName, OneOf, Text};
+use crate::engine_api::operation::{Definition, operations};
+use crate::engine_api::removal::{
     ClusterAdmin, current_objections, none_remaining, observed_undo, other_cluster, passes_if,
 };
-use crate::engine::script::change_argv;
-use crate::engine::shortage::{SAFE_SIZE, quorum_at_risk};
-use crate::engine::{ProbeAnswers, Removal, RemovalRequest, StopRequest};
+use crate::engine_api::script::change_argv;
+use crate::engine_api::shortage::{SAFE_SIZE, quorum_at_risk};
+use crate::engine_api::{ProbeAnswers, Removal, RemovalRequest, StopRequest};
 use crate::model::{Objection, Part, Rule, Verdict};
 use crate::phrase::{few, text};
 use crate::plan::{AppliedWhen, Check, Effect, Operation, PodIs, Step, Timeout, Undo, When};

@@ -1,8 +1,8 @@
 //! The repairs for queues with two replicas. The tools accept only a node of their cluster.
 
-use crate::engine::clients::Clients;
-use crate::engine::operation::Parameter::{Name, NodeName, Optional};
-use crate::engine::repair::Repair;
+use crate::engine_api::clients::Clients;
+use crate::engine_api::operation::Parameter::{Name, NodeName, Optional};
+use crate::engine_api::repair::Repair;
 
 const CLIENT: &str = include_str!("client.sh");
 

@@ -2,10 +2,10 @@
 
 use super::answers::{ClusterView, NodeReport, ProbedPod, ProbedPods, Queue, read_pods};
 use super::repairs::{GROW_QUEUES, GROW_STREAM};
-use crate::engine::addition::separate_cluster;
-use crate::engine::answer::identifier;
-use crate::engine::peers::{self, Peer};
-use crate::engine::unserved::data_without_writes;
+use crate::engine_api::addition::separate_cluster;
+use crate::engine_api::answer::identifier;
+use crate::engine_api::peers::{self, Peer};
+use crate::engine_api::unserved::data_without_writes;
 use crate::model::{
     Call, Change, Code, Command, Finding, Known, Objection, Part, PartCopy, Pod, PodName,
     ProbeOutput, Remedy, Rule, Severity, Topology, Workload,

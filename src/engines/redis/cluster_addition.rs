@@ -4,7 +4,7 @@
 use super::cluster::ClusterView;
 use super::operations::{JOIN_CLUSTER, TAKE_SLOTS};
 use super::topology::ProbedPods;
-use crate::engine::{Addition, AdditionRequest, OldVolume};
+use crate::engine_api::{Addition, AdditionRequest, OldVolume};
 use crate::model::Recipient;
 use crate::plan::{Check, SetHas, Step, Timeout, Undo};
 

@@ -6,9 +6,11 @@ use serde::{Deserialize, Serialize};
 use super::cluster::{ClusterNode, ClusterView, slots};
 use super::nodes::{ListedNode, Nodes};
 use super::topology::{ProbedPod, ProbedPods, read_pods};
-use crate::engine::condition::{Condition, WithId};
-use crate::engine::removal::{current_objections, none_remaining, observed_undo, other_cluster};
-use crate::engine::{MemberServer, ProbeAnswers, Removal, RemovalRequest};
+use crate::engine_api::condition::{Condition, WithId};
+use crate::engine_api::removal::{
+    current_objections, none_remaining, observed_undo, other_cluster,
+};
+use crate::engine_api::{MemberServer, ProbeAnswers, Removal, RemovalRequest};
 use crate::engines::redis::operations;
 use crate::model::{Objection, ObjectionKind, Recipient, Rule, Verdict};
 use crate::phrase::{bytes, count, few};

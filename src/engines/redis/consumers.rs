@@ -2,8 +2,8 @@
 
 use super::server::Server;
 use super::topology::{ProbedPods, read_pods};
-use crate::engine::ProbeAnswers;
-use crate::engine::answer::identifier;
+use crate::engine_api::ProbeAnswers;
+use crate::engine_api::answer::identifier;
 use crate::model::PodName;
 use crate::phrase::{Text, list, text};
 

@@ -7,9 +7,9 @@ use serde::{Deserialize, Serialize};
 use super::operations::{RESET_OUTSIDE_SENTINELS, RESET_SENTINEL};
 use super::sentinel::{Address, MonitoredMaster};
 use super::topology::{ProbedPod, ProbedPods, read_pods};
-use crate::engine::ProbeAnswers;
-use crate::engine::condition::Condition;
-use crate::engine::removal::passes_if;
+use crate::engine_api::ProbeAnswers;
+use crate::engine_api::condition::Condition;
+use crate::engine_api::removal::passes_if;
 use crate::model::{Known, Verdict};
 use crate::plan::{AppliedWhen, Effect, Process, Step, Timeout, Undo, When};
 

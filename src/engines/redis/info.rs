@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::str::FromStr;
 
-use crate::engine::answer::unique_by_name;
+use crate::engine_api::answer::unique_by_name;
 
 /// The fields of one section.
 pub(super) struct Info<'a>(BTreeMap<&'a str, &'a str>);

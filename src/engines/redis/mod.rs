@@ -32,10 +32,10 @@ mod topology;
 #[cfg(test)]
 mod tests;
 
-use crate::engine::condition::{WithId, judge};
-use crate::engine::data_directory::DataFormat;
-use crate::engine::script::console_argv;
-use crate::engine::{
+use crate::engine_api::condition::{WithId, judge};
+use crate::engine_api::data_directory::DataFormat;
+use crate::engine_api::script::console_argv;
+use crate::engine_api::{
     AdditionMethod, Copies, Engine, FixedSettings, FollowEmpty, Operations, Promoter,
     RemovalMethod, Restart, Resync,
 };
@@ -53,7 +53,7 @@ const CLIENT: &str = concat!(
 
 /// The script of `exec`.
 const CONSOLE: &[&str] = &[
-    include_str!("../../engine/lines.sh"),
+    include_str!("../../engine_api/lines.sh"),
     CLIENT,
     include_str!("console.sh"),
 ];

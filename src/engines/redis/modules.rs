@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use super::operations;
 use super::server::Server;
-use crate::engine::MemberServer;
+use crate::engine_api::MemberServer;
 use crate::plan::{Step, Timeout, Undo};
 
 /// Timeout for editing one small file.

@@ -1,6 +1,6 @@
 //! Parser for `CLUSTER NODES`: the nodes of a Redis Cluster as one of them lists them.
 
-use crate::engine::answer::unexpected;
+use crate::engine_api::answer::unexpected;
 
 /// Number of hash slots in a cluster.
 pub(super) const SLOTS: u32 = 16384;

@@ -4,7 +4,7 @@ use super::cluster::{ClusterView, slots};
 use super::sentinel::MonitoredMaster;
 use super::server::Server;
 use super::topology::{ProbedPod, ProbedPods};
-use crate::engine::voting_group::is_majority;
+use crate::engine_api::voting_group::is_majority;
 use crate::model::{Known, Objection, Rule};
 use crate::phrase::few;
 

@@ -11,7 +11,7 @@ use super::former_pods::{Former, forget};
 use super::server::{NextStart, Server};
 use super::topology::{ProbedPod, ProbedPods, read_pods};
 use super::{modules, operations, sentinel_set};
-use crate::engine::{Maintenance, MemberServer, ProbeAnswers, StopRequest};
+use crate::engine_api::{Maintenance, MemberServer, ProbeAnswers, StopRequest};
 use crate::model::{Known, Pod, Workload};
 use crate::plan::{AppliedWhen, Effect, Returns, Step, Timeout, Undo};
 

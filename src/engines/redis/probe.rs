@@ -2,7 +2,7 @@
 
 use super::info::parts;
 use super::{CLIENT, recognise};
-use crate::engine::script::probe_argv;
+use crate::engine_api::script::probe_argv;
 use crate::model::{Answer, ContainerName, Pod, Probe, ProbeOutput};
 
 /// Identifies the server's answer.

@@ -1,7 +1,7 @@
 //! How Redis and Valkey are recognised, and which containers of a pod are the server and the
 //! sentinel.
 
-use crate::engine::fingerprint::{Evidence, Fingerprint, Recognition, split_name};
+use crate::engine_api::fingerprint::{Evidence, Fingerprint, Recognition, split_name};
 use crate::model::{ContainerName, ContainerSpec, Pod, Workload};
 
 /// Recognises servers, and sentinels in pods of their own.

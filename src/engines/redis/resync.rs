@@ -5,8 +5,8 @@ use super::promotion::{HELPER_POD_TIMEOUT, demote, is_on_pvc, is_replica, pod_re
 use super::removal::{check_no_cascade, replicating_check};
 use super::topology::{ProbedPod, ProbedPods, is_cluster, read_pods};
 use super::{only_sentinel, operations};
-use crate::engine::removal::no_resync;
-use crate::engine::{
+use crate::engine_api::removal::no_resync;
+use crate::engine_api::{
     Addition, AdditionRequest, HelperTask, MemberServer, OldVolume, ProbeAnswers, Rebuild,
     RebuildRequest,
 };

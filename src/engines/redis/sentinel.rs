@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::info::parts;
 use super::probe;
 use super::topology::{ProbedPod, ProbedPods};
-use crate::engine::answer::{self, identifier, quoted};
+use crate::engine_api::answer::{self, identifier, quoted};
 use crate::model::{Known, Part, PartCopy, Pod, ProbeOutput};
 
 /// A sentinel sends `INFO` to its master every 10 s.

@@ -10,9 +10,9 @@ use super::recognise::only_sentinel;
 use super::removal::check_sentinel_quorum;
 use super::sentinel::{Address, MonitoredMaster};
 use super::topology::{ProbedPod, ProbedPods, read_pods, sentinel_summary, sentinel_votes};
-use crate::engine::condition::Condition;
-use crate::engine::removal::passes_if;
-use crate::engine::{Maintenance, ProbeAnswers, Removal, RemovalRequest, StopRequest};
+use crate::engine_api::condition::Condition;
+use crate::engine_api::removal::passes_if;
+use crate::engine_api::{Maintenance, ProbeAnswers, Removal, RemovalRequest, StopRequest};
 use crate::model::{Known, Member, Role, Topology, Verdict, Workload};
 use crate::plan::{Effect, Process, Step, Undo, When};
 

@@ -6,7 +6,7 @@ use super::info::{Info, parts};
 use super::modules::BundledModules;
 use super::nodes::Nodes;
 use super::probe;
-use crate::engine::answer::{self, quoted};
+use crate::engine_api::answer::{self, quoted};
 use crate::model::{Connections, Known, OlderDirectory, Pod, ProbeOutput};
 
 /// The state of one server. Role and replication are always present; every other value may be

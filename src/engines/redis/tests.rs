@@ -1,5 +1,5 @@
 use super::ENGINE;
-use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
+use crate::engine_api::{ProbeAnswers, Removal, RemovalRequest};
 use crate::engines::tests::{
     blockers_of, findings_of, probe_result, probe_stdout, read, recorded, roles,
 };

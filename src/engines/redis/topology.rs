@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use super::sentinel::{self, MonitoredMaster};
 use super::server::{ConnectedReplica, Server};
 use super::{cluster, findings, objections, recognise, sentinel_set};
-use crate::engine::answer::identifier;
-use crate::engine::fingerprint::Recognition;
-use crate::engine::operation::Definition;
-use crate::engine::probed;
+use crate::engine_api::answer::identifier;
+use crate::engine_api::fingerprint::Recognition;
+use crate::engine_api::operation::Definition;
+use crate::engine_api::probed;
 use crate::model::{
     Known, Lag, Member, Part, Pod, ProbeOutput, Role, Sessions, Topology, Workload,
 };

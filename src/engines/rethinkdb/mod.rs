@@ -14,15 +14,15 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::engine::answer::{self, identifier};
-use crate::engine::condition::{WithId, judge};
-use crate::engine::fingerprint::Fingerprint;
-use crate::engine::peers::{self, Peer};
-use crate::engine::probed::{self, ProbedPods};
-use crate::engine::script::single_probe;
-use crate::engine::sections::Sections;
-use crate::engine::unserved::data_without_writes;
-use crate::engine::{Engine, LeaderTransfer, RemovalMethod, Resync};
+use crate::engine_api::answer::{self, identifier};
+use crate::engine_api::condition::{WithId, judge};
+use crate::engine_api::fingerprint::Fingerprint;
+use crate::engine_api::peers::{self, Peer};
+use crate::engine_api::probed::{self, ProbedPods};
+use crate::engine_api::script::single_probe;
+use crate::engine_api::sections::Sections;
+use crate::engine_api::unserved::data_without_writes;
+use crate::engine_api::{Engine, LeaderTransfer, RemovalMethod, Resync};
 use crate::model::{
     Known, Needs, Objection, Part, PartCopy, Pod, ProbeOutput, Rule, Topology, Workload,
 };

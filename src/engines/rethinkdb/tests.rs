@@ -1,5 +1,5 @@
 use super::ENGINE;
-use crate::engine::Removal;
+use crate::engine_api::Removal;
 use crate::engines::tests::{
     blockers_of, findings_of, judge, objection_texts, pod, probe_stdout, read, removal,
     removal_refusals, replace_in_outputs, role_names, scene, why,

@@ -3,8 +3,8 @@
 
 use super::removal::{Move, ServerState, set_replicas};
 use super::{ShardConfig, Status, Tables};
-use crate::engine::condition::{Condition, WithId};
-use crate::engine::{MemberServer, ProbeAnswers};
+use crate::engine_api::condition::{Condition, WithId};
+use crate::engine_api::{MemberServer, ProbeAnswers};
 use crate::model::{Objection, Rule};
 use crate::phrase::{count, few};
 use crate::plan::{AppliedWhen, Step, Timeout, Undo};

@@ -11,7 +11,7 @@ use super::scenes::{Scene, scenes};
 use super::{probe_stdout, recorded};
 use crate::analyze::tests::build::{mk_service, mk_volume, now};
 use crate::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES, POD_NAME_LABEL};
-use crate::engine::AcceptedLoss;
+use crate::engine_api::AcceptedLoss;
 use crate::model::{
     Allow, ClaimName, CsiDriver, CsiNode, Objection, Overrides, PodName, ServicePort, Snapshot,
     StorageClass, VolumeSource, keeper_name,

@@ -18,7 +18,7 @@ use crate::analyze::tests::build::{
     TestCluster, labels, mk_claim, mk_endpoint, mk_node, mk_pod, mk_volume, now,
 };
 use crate::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES, analyze};
-use crate::engine::AcceptedLoss;
+use crate::engine_api::AcceptedLoss;
 use crate::model::{Allow, Overrides, Snapshot};
 use crate::plan::{Plan, RunId};
 use crate::planner::{

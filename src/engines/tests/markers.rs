@@ -21,7 +21,7 @@ use crate::engines::redact::fields;
 use crate::model::{Answer, Snapshot};
 use crate::phrase::Flags;
 use crate::view::{self, Layout, Screen, Width};
-use crate::{advise, archive};
+use crate::{archive, suggestions};
 
 /// Each passes checks that stop another: a URL is one word, and a sentence has no odd character.
 /// All their words begin with [`TAG`].
@@ -243,7 +243,7 @@ impl Recording {
             engine: self.engine.clone(),
         };
         let mut reports = analyze(snapshot, &criteria);
-        advise::check_commands(snapshot, &criteria, None, &mut reports);
+        suggestions::check_commands(snapshot, &criteria, None, &mut reports);
 
         let wide = Layout {
             width: Width::Wide,

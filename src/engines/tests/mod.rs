@@ -17,7 +17,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use super::*;
-use crate::engine::{
+use crate::engine_api::{
     FailoverDetails, HelperTask, Maintenance, ProbeAnswers, Promotion, Rejoin, Removal,
     RemovalRequest, StopRequest, blockers,
 };

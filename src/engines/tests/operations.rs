@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::engine::operation::Parameter;
+use crate::engine_api::operation::Parameter;
 use crate::engines::{ENGINES, argv, operations};
 use crate::plan::Operation;
 

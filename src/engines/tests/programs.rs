@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 
 use itertools::iproduct;
 
-use crate::engine::script::{change_argv, probe_argv};
+use crate::engine_api::script::{change_argv, probe_argv};
 use crate::model::{Answer, Outcome, Script};
 
 /// The shells of common images, if they are installed.

@@ -8,7 +8,7 @@ use super::scenes::{Scene, scenes};
 use super::{pod, probe_stdout, recorded, recorded_outputs};
 use crate::analyze::tests::build::{mk_service, now};
 use crate::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES, POD_NAME_LABEL};
-use crate::engine::{AcceptedLoss, SwitchoverPath};
+use crate::engine_api::{AcceptedLoss, SwitchoverPath};
 use crate::model::{Answer, ContainerSpec, PodName, Rule, Snapshot};
 use crate::phrase::Flags;
 use crate::plan::{Goal, Plan, RunId, Timeout};

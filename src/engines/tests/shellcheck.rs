@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use super::operations::examples;
-use crate::engine::operation::Parameter;
-use crate::engine::script::probe_argv;
+use crate::engine_api::operation::Parameter;
+use crate::engine_api::script::probe_argv;
 use crate::engines::{ENGINES, argv, pgbouncer, pgpool, postgres};
 use crate::model::{ContainerName, ContainerSpec, Pod, Recipient, Script, Workload};
 
@@ -62,11 +62,11 @@ fn other_commands() -> Vec<(String, Vec<String>)> {
         ),
     ];
     let mounts = [
-        crate::engine::inner_mounts::SCRIPT,
+        crate::engine_api::inner_mounts::SCRIPT,
         "print_inner_mounts /data",
     ];
     commands.push(("inner-mounts".to_owned(), Script::assemble(&mounts, &[])));
-    let survey = probe_argv(crate::engine::survey::SCRIPT, &[]);
+    let survey = probe_argv(crate::engine_api::survey::SCRIPT, &[]);
     commands.push(("survey".to_owned(), survey));
     for (number, script) in postgres::PROMOTION_PROBES.into_iter().enumerate() {
         commands.push((

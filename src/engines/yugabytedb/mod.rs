@@ -10,12 +10,12 @@ mod removal;
 mod tests;
 mod universe;
 
-use crate::engine::answer::identifier;
-use crate::engine::condition::{WithId, judge};
-use crate::engine::fingerprint::Fingerprint;
-use crate::engine::peers::{self, Peer};
-use crate::engine::script::single_probe;
-use crate::engine::{Engine, LeaderTransfer, RemovalMethod, Resync, probed};
+use crate::engine_api::answer::identifier;
+use crate::engine_api::condition::{WithId, judge};
+use crate::engine_api::fingerprint::Fingerprint;
+use crate::engine_api::peers::{self, Peer};
+use crate::engine_api::script::single_probe;
+use crate::engine_api::{Engine, LeaderTransfer, RemovalMethod, Resync, probed};
 use crate::model::{Objection, Part, PartCopy, Pod, ProbeOutput, Rule, Topology, Workload};
 use crate::phrase::{count, few};
 use universe::{ListedServer, Universe};

@@ -5,14 +5,14 @@ use serde::{Deserialize, Serialize};
 
 use super::universe::{ListedServer, Universe};
 use super::{SCRIPT, belongs_to};
-use crate::engine::condition::{Condition, WithId};
-use crate::engine::operation::Parameter::{OneOf, Word};
-use crate::engine::operation::operations;
-use crate::engine::removal::{
+use crate::engine_api::condition::{Condition, WithId};
+use crate::engine_api::operation::Parameter::{OneOf, Word};
+use crate::engine_api::operation::operations;
+use crate::engine_api::removal::{
     ClusterAdmin, current_objections, last_pod, none_remaining, observed_undo, passes_if,
 };
-use crate::engine::script::change_argv;
-use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
+use crate::engine_api::script::change_argv;
+use crate::engine_api::{ProbeAnswers, Removal, RemovalRequest};
 use crate::model::{Known, Objection, Pod, Rule, Verdict};
 use crate::phrase::count;
 use crate::plan::{AppliedWhen, Check, Effect, Step, Timeout, Undo};

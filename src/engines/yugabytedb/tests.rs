@@ -1,5 +1,5 @@
 use super::ENGINE;
-use crate::engine::ProbeAnswers;
+use crate::engine_api::ProbeAnswers;
 use crate::engines::tests::{
     blockers_of, pod, probe_stdout, read, removal, removal_refusals, replace_in_outputs,
     role_names, scene,

@@ -3,8 +3,8 @@
 use serde::Deserialize;
 
 use super::ID;
-use crate::engine::answer::{self, identifier};
-use crate::engine::sections::Sections;
+use crate::engine_api::answer::{self, identifier};
+use crate::engine_api::sections::Sections;
 use crate::model::{Known, Pod, ProbeOutput};
 
 /// Output of one pod. A missing part is unknown, with the reason.

@@ -5,10 +5,10 @@
 
 use super::server::ID;
 use super::topology::{read_pods, topology};
-use crate::engine::fingerprint::Fingerprint;
-use crate::engine::removal::with_other_server;
-use crate::engine::script::single_probe;
-use crate::engine::{AdditionMethod, Engine, LeaderTransfer, RemovalMethod, Resync};
+use crate::engine_api::fingerprint::Fingerprint;
+use crate::engine_api::removal::with_other_server;
+use crate::engine_api::script::single_probe;
+use crate::engine_api::{AdditionMethod, Engine, LeaderTransfer, RemovalMethod, Resync};
 use crate::model::{Pod, ProbeOutput, Topology, Workload};
 
 /// How a workload is recognised as ClickHouse Keeper.

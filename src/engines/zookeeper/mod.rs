@@ -16,9 +16,11 @@ mod tests;
 
 pub(super) use keeper::KEEPER;
 
-use crate::engine::condition::{WithId, judge};
-use crate::engine::fingerprint::Fingerprint;
-use crate::engine::{AdditionMethod, Engine, FixedSettings, LeaderTransfer, RemovalMethod, Resync};
+use crate::engine_api::condition::{WithId, judge};
+use crate::engine_api::fingerprint::Fingerprint;
+use crate::engine_api::{
+    AdditionMethod, Engine, FixedSettings, LeaderTransfer, RemovalMethod, Resync,
+};
 
 /// How a workload is recognised as ZooKeeper. Port 2181 alone could also be ClickHouse Keeper.
 const FINGERPRINT: Fingerprint = Fingerprint {

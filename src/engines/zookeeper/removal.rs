@@ -5,12 +5,12 @@ use serde::{Deserialize, Serialize};
 
 use super::server::{SCRIPT, host};
 use super::topology::{hidden_vote, read_pods, voting_group};
-use crate::engine::condition::{Condition, WithId};
-use crate::engine::operation::Parameter::{Host, Number, Optional, Word};
-use crate::engine::operation::operations;
-use crate::engine::removal::{ClusterAdmin, observed_undo, passes_if};
-use crate::engine::script::change_argv;
-use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
+use crate::engine_api::condition::{Condition, WithId};
+use crate::engine_api::operation::Parameter::{Host, Number, Optional, Word};
+use crate::engine_api::operation::operations;
+use crate::engine_api::removal::{ClusterAdmin, observed_undo, passes_if};
+use crate::engine_api::script::change_argv;
+use crate::engine_api::{ProbeAnswers, Removal, RemovalRequest};
 use crate::model::{Objection, Rule, Verdict};
 use crate::plan::{Step, Timeout, Undo};
 

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::engine::answer::{self, one_line, stdout_of};
-use crate::engine::script::probe_argv;
-use crate::engine::voting_group::RaftRole;
+use crate::engine_api::answer::{self, one_line, stdout_of};
+use crate::engine_api::script::probe_argv;
+use crate::engine_api::voting_group::RaftRole;
 use crate::model::{ContainerName, Pod, Probe, ProbeOutput};
 
 /// Queries the server, or runs ZooKeeper's own client.

@@ -1,5 +1,5 @@
 use super::ENGINE;
-use crate::engine::{ProbeAnswers, Removal};
+use crate::engine_api::{ProbeAnswers, Removal};
 use crate::engines::recognise;
 use crate::engines::tests::{
     blockers_of, findings_of, objection_texts, pod, probe_stdout, read, recorded_outputs, removal,

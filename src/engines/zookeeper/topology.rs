@@ -3,10 +3,12 @@
 use std::collections::BTreeMap;
 
 use super::server::{Server, host, is_voter};
-use crate::engine::addition::separate_cluster;
-use crate::engine::answer::{common_value, identifier};
-use crate::engine::probed;
-use crate::engine::voting_group::{MemberReport, RaftRole, RoleNames, VotingGroup, VotingMember};
+use crate::engine_api::addition::separate_cluster;
+use crate::engine_api::answer::{common_value, identifier};
+use crate::engine_api::probed;
+use crate::engine_api::voting_group::{
+    MemberReport, RaftRole, RoleNames, VotingGroup, VotingMember,
+};
 use crate::model::{Known, Pod, PodName, ProbeOutput, Rule, Sessions, Topology, Workload};
 use crate::phrase::text;
 

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::{StageProgress, statefulset};
 use crate::cluster::{Api, Cluster, ClusterError, RequestMode, Stored};
-use crate::engine::clients;
+use crate::engine_api::clients;
 use crate::model::{Answer, EARLY_ROUTE_ANNOTATION};
 use crate::phrase::{Quote, text};
 use crate::plan::{EarlyRoute, Plan, RouteStage};

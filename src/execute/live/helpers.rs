@@ -2,7 +2,7 @@
 
 use super::{LiveCluster, require_done};
 use crate::cluster::ExecRequest;
-use crate::engine::data_directory::VolumeContent;
+use crate::engine_api::data_directory::VolumeContent;
 use crate::engines;
 use crate::execute::effects::adoption;
 use crate::execute::effects::debug::Debugger;

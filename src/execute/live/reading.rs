@@ -3,7 +3,7 @@
 use super::{LiveCluster, PROBE_TIMEOUT};
 use crate::cluster::{ClusterError, Scope};
 use crate::collect::{self, Keep, Probing, ReadRequest};
-use crate::engine::Places;
+use crate::engine_api::Places;
 use crate::model::Snapshot;
 use crate::plan::{RequiredReads, Timeout};
 use crate::planner;

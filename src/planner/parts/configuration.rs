@@ -9,8 +9,8 @@ use std::collections::BTreeSet;
 
 use super::crash_loop::is_server_down;
 use super::members::member_server;
-use crate::engine::configuration::{Configurator, MemoryKeeper};
-use crate::engine::{MemberServer, Rebuild};
+use crate::engine_api::configuration::{Configurator, MemoryKeeper};
+use crate::engine_api::{MemberServer, Rebuild};
 use crate::model::{
     Applies, Configuration, EntryKey, EntryKind, Known, Objection, Place, PodName, Role, Rule,
     Verdict, entry_names,

@@ -1,7 +1,7 @@
 //! The steps of a helper pod that prepares the volumes of a member.
 
 use super::members::member_server;
-use crate::engine::{HelperTask, Rebuild, RebuildRequest};
+use crate::engine_api::{HelperTask, Rebuild, RebuildRequest};
 use crate::model::{ContainerName, NodeName, PodName, helper_pod_name, writer_pod_name};
 use crate::plan::{Check, Effect, HelperIs, HelperPod, HelperVolumes, Step, Timeout, Undo};
 use crate::planner::Situation;

@@ -1,7 +1,7 @@
 //! Questions about one member that several commands ask.
 
 use crate::analyze::facts::Row;
-use crate::engine::MemberServer;
+use crate::engine_api::MemberServer;
 use crate::model::{Known, Objection, PodName, Role, Rule};
 use crate::plan::ObjectRef;
 use crate::planner::Situation;

@@ -1,7 +1,7 @@
 //! Members whose servers reject the login of the probe. The variables of a pod keep the password
 //! that its Secret had at the start, so only a restart may make its role known again.
 
-use crate::engine::FollowEmpty;
+use crate::engine_api::FollowEmpty;
 use crate::model::{Known, Objection, PodName, Role, Rule};
 use crate::planner::Situation;
 

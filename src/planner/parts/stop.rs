@@ -4,7 +4,7 @@
 use super::downtime::estimate::{self, WhileDown};
 use super::fixed_primary::why_primary_stays;
 use crate::analyze::facts::{PodState, Row};
-use crate::engine::{self, FollowEmpty};
+use crate::engine_api::{self, FollowEmpty};
 use crate::model::{
     Code, CopyState, EphemeralKind, Needs, Objection, Overrides, Part, PodName, Role, Rule,
 };
@@ -93,7 +93,7 @@ pub(crate) fn may_stop_after(
     let role = topology
         .member(member)
         .and_then(|member| member.role.value());
-    let mut found: Vec<_> = engine::blockers(&topology, member)
+    let mut found: Vec<_> = engine_api::blockers(&topology, member)
         .into_iter()
         .map(|objection| {
             if objection.rule == Rule::LastCopy && role == Some(&Role::Replica) {

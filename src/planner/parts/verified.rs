@@ -1,7 +1,7 @@
 //! Refuses operations that were never tested on a real cluster of the engine, unless `--unverified`
 //! is set.
 
-use crate::engine::Engine;
+use crate::engine_api::Engine;
 use crate::engines;
 use crate::model::{Objection, Rule};
 use crate::plan::{Effect, Goal, Plan};

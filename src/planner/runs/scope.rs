@@ -11,7 +11,7 @@ use crate::model::{
 use crate::plan::{
     BoundVolume, Effect, EndpointTarget, Goal, Plan, Relocation, RequiredReads, ResizeEffect, Touch,
 };
-use crate::planner::commands::promote::old_primary::SAFE_RESTART_ANNOTATION;
+use crate::planner::operations::promote::old_primary::SAFE_RESTART_ANNOTATION;
 
 /// Checks what needs no cluster: the plan has only known operations with valid arguments, and names
 /// only members of its StatefulSet.

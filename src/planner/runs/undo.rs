@@ -9,7 +9,7 @@ use crate::plan::{
     RelocatedClaim, ResizeEffect, Returns, RolesHave, Run, RunId, SafeTo, SetHas, Stage, Step,
     StoppedMember, Timeout, Undo, UndoRules, VolumeChoice, VolumeIs, When,
 };
-use crate::planner::commands::adopt::ReplicaUndo;
+use crate::planner::operations::adopt::ReplicaUndo;
 use crate::planner::parts::downtime::{self, Downtime, Start, Work};
 use crate::planner::parts::draft::Draft;
 use crate::planner::parts::hold;

@@ -3,7 +3,7 @@
 use super::{Decision, SETTLE_TIME};
 use crate::model::Rule;
 use crate::plan::{Goal, Plan};
-use crate::planner::commands::drain::{Departure, Drain, Way, departures};
+use crate::planner::operations::drain::{Departure, Drain, Way, departures};
 use crate::planner::{Refusal, Situation};
 
 /// All databases finish a stage before the next one begins.

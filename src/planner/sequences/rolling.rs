@@ -6,7 +6,7 @@ use super::{Decision, not_in_outline};
 use crate::model::Objection;
 use crate::plan::{Plan, Summary, Timeout};
 use crate::planner::Situation;
-use crate::planner::commands::restart::{Action, Restart, outline};
+use crate::planner::operations::restart::{Action, Restart, outline};
 
 /// How long the next action may wait for the other members, in addition to `minReadySeconds`.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(300);

@@ -5,7 +5,7 @@ use super::Decision;
 use crate::model::{Objection, PodName};
 use crate::plan::{MigrateOptions, Sequence};
 use crate::planner::Situation;
-use crate::planner::commands::adopt::awaits_rebuild;
+use crate::planner::operations::adopt::awaits_rebuild;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Task {

@@ -8,7 +8,7 @@ use crate::cluster::{Cluster, ConnectArgs, Scope};
 use crate::execute::effects::debug::Shell;
 use crate::failure::{Failure, FailureKind};
 use crate::model::Namespace;
-use crate::ui::Ui;
+use crate::terminal::Ui;
 
 /// The global state of a command.
 pub(crate) struct Context {

@@ -12,14 +12,14 @@ use crate::collect::{
 use crate::failure::{Failure, FailureKind};
 use crate::model::{Manifests, Namespace, Resource, SetSpecs, Snapshot};
 use crate::phrase::{few, text};
-use crate::ui::Written;
+use crate::terminal::Written;
 use crate::view::diff::DiffList;
 use crate::view::{self, json};
 use crate::workflow::context::Context;
 use crate::workflow::hints::RBAC_HINT;
 use crate::workflow::manifests::{ManifestFiles, decode_manifests};
 use crate::workflow::settings::{Format, Queries};
-use crate::{advise, journal, wire};
+use crate::{journal, suggestions, wire};
 
 /// Without these, an object that is not found may exist.
 const REQUIRED: [Resource; 4] = [
@@ -136,7 +136,7 @@ impl Compared {
             criteria,
         };
         let mut diffs = diff::diff(input);
-        advise::check_predictions(input, container, &mut diffs);
+        suggestions::check_predictions(input, container, &mut diffs);
         diffs
     }
 }

@@ -3,7 +3,7 @@
 use crate::cluster::{Cluster, Scope};
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{JournalLocation, StoredRun, StoredRuns};
-use crate::ui::Written;
+use crate::terminal::Written;
 use crate::view::plan::{self, Detail};
 use crate::view::run_list::RunList;
 use crate::view::{Layout, Screen, foreign, history, json};

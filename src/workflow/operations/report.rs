@@ -15,14 +15,14 @@ use crate::collect::{
     Collected, Diagnostics, Keep, Logins, ReadRequest, RejectedLogins, probe_members, read_cluster,
     read_deployments, read_diagnostics,
 };
-use crate::engine::Places;
+use crate::engine_api::Places;
 use crate::failure::{Failure, FailureKind};
 use crate::model::{Finding, Gap, ProbeOutput, Resource, Snapshot, Workload};
-use crate::ui::Written;
+use crate::terminal::Written;
 use crate::workflow::context::Context;
 use crate::workflow::settings::Queries;
 use crate::workflow::target::{Name, find_all, require_one_namespace};
-use crate::{advise, archive, engines, journal};
+use crate::{archive, engines, journal, suggestions};
 
 pub(crate) struct Request {
     pub(crate) names: Vec<Name>,
@@ -203,7 +203,7 @@ fn redacted_probes(
             let AnalysedDatabase { sets, topology } =
                 Analysis::new(&database, criteria).database(&sets);
             let mut reports = Report::of_sets(sets);
-            advise::check_commands(
+            suggestions::check_commands(
                 &database,
                 criteria,
                 request.container.as_deref(),

@@ -8,7 +8,7 @@ use crate::failure::Failure;
 use crate::model::Namespace;
 use crate::phrase;
 use crate::plan::{Confirmation, Consent, Plan, Step};
-use crate::ui::Written;
+use crate::terminal::Written;
 use crate::view::plan::Detail;
 use crate::view::{Screen, json};
 use crate::workflow::hints::not_confirmed;

@@ -17,7 +17,7 @@ use crate::model::{Objection, Pod, Snapshot};
 use crate::phrase::{self, Text, text};
 use crate::plan::{Event, Goal, JournalEvent, Plan, RouteStage, Run};
 use crate::planner::{Refusal, Situation};
-use crate::ui::{Progress, Written};
+use crate::terminal::{Progress, Written};
 use crate::view::{Screen, event, plan, refusal, restart};
 use crate::workflow::settings::Queries;
 

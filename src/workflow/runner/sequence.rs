@@ -16,7 +16,7 @@ use crate::model::Rule;
 use crate::phrase::{Text, text};
 use crate::plan::{Approved, Plan};
 use crate::planner::sequences::Decision;
-use crate::ui::{Progress, Ui};
+use crate::terminal::{Progress, Ui};
 use crate::workflow::hints::resume_hint;
 use crate::workflow::settings::Settings;
 
@@ -265,8 +265,8 @@ mod tests {
             })
         };
         let deadline = deadline.map(|seconds| started + Duration::from_secs(seconds));
-        let ui = Ui::of_process(crate::ui::Settings {
-            verbosity: crate::ui::Verbosity::Quiet,
+        let ui = Ui::of_process(crate::terminal::Settings {
+            verbosity: crate::terminal::Verbosity::Quiet,
             ..Default::default()
         });
         let text = match next_run(decide, deadline, interrupt, &ui).await {

@@ -14,7 +14,7 @@ use crate::execute::{
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{Journals, RunJournal};
 use crate::plan::{Approved, Event, Goal, RequiredReads, Run};
-use crate::ui::Progress;
+use crate::terminal::Progress;
 use crate::workflow::hints::resume_hint;
 
 impl Runner<'_> {

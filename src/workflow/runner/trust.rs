@@ -11,7 +11,7 @@ use crate::failure::Failure;
 use crate::model::{Objection, Rule};
 use crate::phrase::{kubectl, text};
 use crate::plan::{Consent, Effect, NodeUse, Plan, Run, Touch, touches};
-use crate::ui::Ui;
+use crate::terminal::Ui;
 use crate::view::foreign;
 use crate::workflow::hints::refusal_of;
 use crate::{phrase, planner};

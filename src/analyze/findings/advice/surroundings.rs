@@ -336,7 +336,7 @@ impl<'s, 'a> Surroundings<'s, 'a> {
         self.ordinal.is_some_and(|ordinal| {
             self.has_other_copy(ordinal)
                 && engines::by_name(self.engine)
-                    .is_some_and(crate::engine::Engine::is_rebuild_verified)
+                    .is_some_and(crate::engine_api::Engine::is_rebuild_verified)
                 || ordinal.pinned_to().is_some()
         })
     }
@@ -380,7 +380,7 @@ impl<'s, 'a> Surroundings<'s, 'a> {
     /// The reset of the password of a superuser who cannot log in. An error in a log alone may be
     /// about another user or another server.
     fn reset_command(&self) -> Option<Command> {
-        let words = [crate::engine::repair::RESET_PASSWORD.to_owned()];
+        let words = [crate::engine_api::repair::RESET_PASSWORD.to_owned()];
         let reset = engines::by_name(self.engine)?
             .stopped_repair(&words)?
             .ok()?;

@@ -4,10 +4,10 @@ use itertools::Itertools;
 
 use crate::analyze::facts::context::{DatabaseContext, SetContext};
 use crate::analyze::is_primary_label;
-use crate::engine::answer::identifier;
-use crate::engine::clients::{Blocker, Observation, Trouble, Worker};
-use crate::engine::repair::RESET_PASSWORD;
-use crate::engine::{Engine, RepairCall};
+use crate::engine_api::answer::identifier;
+use crate::engine_api::clients::{Blocker, Observation, Trouble, Worker};
+use crate::engine_api::repair::RESET_PASSWORD;
+use crate::engine_api::{Engine, RepairCall};
 use crate::engines;
 use crate::model::{
     Call, Code, Command, Finding, Known, Member, Meta, Pod, Remedy, Request, Role, Severity,

@@ -6,7 +6,7 @@ use itertools::Itertools;
 
 use crate::analyze::facts::context::{DatabaseContext, SetContext};
 use crate::analyze::facts::route::{POD_NAME_LABEL, is_for_writes, is_named_for_reads};
-use crate::engine::clients::Observation;
+use crate::engine_api::clients::Observation;
 use crate::model::{
     Change, Code, Finding, Pod, Resource, Service, ServicePort, Severity, Subject, Topology,
 };

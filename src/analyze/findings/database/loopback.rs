@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::dead_routes::unrouted;
 use crate::analyze::facts::context::SetContext;
-use crate::engine::clients::{Observation, Opening};
+use crate::engine_api::clients::{Observation, Opening};
 use crate::engines;
 use crate::model::{
     Call, Change, Command, ContainerSpec, Finding, Pod, Remedy, Service, TemplateEdit,

@@ -4,7 +4,7 @@
 use serde_json::json;
 
 use crate::analyze::facts::context::SetContext;
-use crate::engine::Engine;
+use crate::engine_api::Engine;
 use crate::engines;
 use crate::model::{Call, Code, Command, Finding, Pod, Remedy, Request, Verb};
 use crate::phrase::{CommandLine, command, is_plain};

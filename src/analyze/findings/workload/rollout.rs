@@ -6,7 +6,7 @@ use crate::analyze::facts::upgrade::{Servers, working_pods};
 use crate::analyze::facts::{Rollout, owners};
 use crate::analyze::findings::last_change;
 use crate::analyze::names;
-use crate::engine::Engine;
+use crate::engine_api::Engine;
 use crate::model::{
     Change, Code, Command, Finding, Pod, Remedy, Request, Resource, Severity, Topology,
     UpdateStrategy, Verb,

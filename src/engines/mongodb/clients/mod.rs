@@ -1,9 +1,9 @@
 //! What the clients of MongoDB find, and the cure.
 
 use super::operations::CLIENT;
-use crate::engine::clients::Clients;
-use crate::engine::operation::Parameter::{Name, Optional};
-use crate::engine::repair::{RESET_PASSWORD, Repair};
+use crate::engine_api::clients::Clients;
+use crate::engine_api::operation::Parameter::{Name, Optional};
+use crate::engine_api::repair::{RESET_PASSWORD, Repair};
 
 const ACCOUNTS: &str = concat!(
     include_str!("accounts.sh"),

@@ -1,8 +1,8 @@
 //! What the clients of MySQL and MariaDB find, and the cures.
 
-use crate::engine::clients::{Clients, Cure, Listener, Opening, Trouble};
-use crate::engine::operation::Parameter::{Name, Number, OneOf, Optional};
-use crate::engine::repair::{RESET_PASSWORD, Repair};
+use crate::engine_api::clients::{Clients, Cure, Listener, Opening, Trouble};
+use crate::engine_api::operation::Parameter::{Name, Number, OneOf, Optional};
+use crate::engine_api::repair::{RESET_PASSWORD, Repair};
 
 const CLIENT: &str = concat!(
     include_str!("../../env_or_file.sh"),

@@ -3,7 +3,7 @@
 //! `promotion::events`.
 
 use super::{operations, server};
-use crate::engine::configuration::{Configurator, MemoryKeeper};
+use crate::engine_api::configuration::{Configurator, MemoryKeeper};
 
 const SCRIPT: &str = concat!(
     include_str!("../../env_or_file.sh"),

@@ -3,8 +3,8 @@
 //! <https://dev.mysql.com/doc/refman/8.0/en/replication-delayed.html>
 
 use super::exchange::has_gtids;
-use crate::engine::PromotionRequest;
-use crate::engine::replication::{self, Responding};
+use crate::engine_api::PromotionRequest;
+use crate::engine_api::replication::{self, Responding};
 use crate::engines::mysql::channel::Channel;
 use crate::engines::mysql::server::Server;
 use crate::model::{Objection, Rule};

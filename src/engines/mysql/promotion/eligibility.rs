@@ -1,8 +1,8 @@
 //! Whether a replica can become the primary, and the notes of a switchover.
 
 use super::{Switchover, delayed, semi_sync_settings};
-use crate::engine::replication::check_dns_name;
-use crate::engine::{MemberServer, PromotionRequest};
+use crate::engine_api::replication::check_dns_name;
+use crate::engine_api::{MemberServer, PromotionRequest};
 use crate::engines::mysql::channel::Channel;
 use crate::engines::mysql::findings::errant_transactions;
 use crate::engines::mysql::history::Gtids;

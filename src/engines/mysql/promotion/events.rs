@@ -4,8 +4,8 @@
 
 use super::Switchover;
 use super::steps::COMMAND_TIMEOUT;
-use crate::engine::operation::Parameter;
-use crate::engine::{MemberServer, Promotion};
+use crate::engine_api::operation::Parameter;
+use crate::engine_api::{MemberServer, Promotion};
 use crate::engines::mysql::clients::ENABLE_EVENTS;
 use crate::engines::mysql::operations;
 use crate::engines::mysql::server::{Event, Server};

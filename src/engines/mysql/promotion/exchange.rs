@@ -12,9 +12,9 @@
 use super::delayed::{awaited_if_current, not_most_advanced};
 use super::steps::{self, COMMAND_TIMEOUT, REPLICATION_TIMEOUT};
 use super::{Failover, PromotionCheck, Switchover, eligibility, semi_sync_settings};
-use crate::engine::condition::Condition;
-use crate::engine::replication::Responding;
-use crate::engine::{
+use crate::engine_api::condition::Condition;
+use crate::engine_api::replication::Responding;
+use crate::engine_api::{
     ExchangeDetails, FailoverByExchangeDetails, MemberServer, ProbeAnswers, Promotion,
     PromotionRequest, Takeover,
 };

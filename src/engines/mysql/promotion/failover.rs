@@ -13,8 +13,8 @@
 
 use super::delayed::{self, not_most_advanced};
 use super::{Failover, eligibility, semi_sync_settings, steps};
-use crate::engine::script::probe_argv;
-use crate::engine::{
+use crate::engine_api::script::probe_argv;
+use crate::engine_api::{
     AcceptedLoss, DataLoss, FailedPrimary, FailoverDetails, HelperTask, MemberServer, OldPrimary,
     ProbeAnswers, Promotion, Redirect, Unreplicated,
 };

@@ -35,9 +35,9 @@ pub(super) mod steps;
 mod tests;
 use super::server::Server;
 use super::{preconditions, semi_sync};
-use crate::engine::probed::ProbedPods;
-use crate::engine::replication::{self, Replication};
-use crate::engine::{
+use crate::engine_api::probed::ProbedPods;
+use crate::engine_api::replication::{self, Replication};
+use crate::engine_api::{
     FailoverDetails, ProbeAnswers, Promotion, PromotionMethods, Redirect, SwitchoverDetails,
     SwitchoverPath,
 };

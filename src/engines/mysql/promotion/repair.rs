@@ -3,8 +3,8 @@
 use super::check::has_all_transactions;
 use super::eligibility::{check_filters, check_gtids, check_no_errant_transactions, source_of};
 use super::{PromotionCheck, events, failover, steps};
-use crate::engine::condition::Condition;
-use crate::engine::{
+use crate::engine_api::condition::Condition;
+use crate::engine_api::{
     FailedPrimary, HelperTask, MemberServer, ProbeAnswers, Promotion, RepairDetails, RepairRequest,
 };
 use crate::engines::mysql::server::Server;

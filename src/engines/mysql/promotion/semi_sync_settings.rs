@@ -3,7 +3,7 @@
 //! <https://dev.mysql.com/doc/refman/8.0/en/replication-semisync.html>
 
 use super::Switchover;
-use crate::engine::MemberServer;
+use crate::engine_api::MemberServer;
 use crate::engines::mysql::semi_sync::{self, Flag};
 use crate::engines::mysql::server::Server;
 use crate::model::{Objection, Rule};

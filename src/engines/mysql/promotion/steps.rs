@@ -2,9 +2,9 @@
 
 use super::semi_sync_settings::{self, Flags};
 use super::{PromotionCheck, Switchover, delayed};
-use crate::engine::condition::Condition;
-use crate::engine::promotion::step;
-use crate::engine::{FailedPrimary, MemberServer, Promotion, SwitchoverDetails};
+use crate::engine_api::condition::Condition;
+use crate::engine_api::promotion::step;
+use crate::engine_api::{FailedPrimary, MemberServer, Promotion, SwitchoverDetails};
 use crate::engines::mysql::probed_pod::{ProbedPod, ProbedPods};
 use crate::engines::mysql::server::Server;
 use crate::engines::mysql::{group, operations};

@@ -1,7 +1,7 @@
 use super::super::tests::{BOTH, MARIA, MY, NAMES, answer, pods};
 use super::super::{MYSQL, server};
 use super::METHODS;
-use crate::engine::{
+use crate::engine_api::{
     FailedPrimary, FailoverDetails, MemberServer, PlanPromotion, ProbeAnswers, Promotion,
     PromotionRequest, RepairRequest, SwitchoverDetails, SwitchoverPath,
 };

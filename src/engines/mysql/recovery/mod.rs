@@ -7,8 +7,8 @@ use super::operations::{
     RENAME_RELAY_LOGS,
 };
 use super::server::Server;
-use crate::engine::answer::identifier;
-use crate::engine::{DataPlace, HelperTask, ProbeAnswers, Recovery, Start, Survivor};
+use crate::engine_api::answer::identifier;
+use crate::engine_api::{DataPlace, HelperTask, ProbeAnswers, Recovery, Start, Survivor};
 use crate::model::{ContainerSpec, Objection, PodName, Workload};
 
 /// The servers decide which kind of cluster it is. Only if none responds, the template does.
@@ -158,7 +158,7 @@ impl Recovery for Group {
         let mut sets = report.split(',').map(Gtids::parse_set);
         let all = sets.try_fold(Gtids::parse_set("")?, |all, set| all.union(&set?))?;
         Some(if all.is_empty() {
-            crate::engine::EMPTY.to_owned()
+            crate::engine_api::EMPTY.to_owned()
         } else {
             all.to_string()
         })

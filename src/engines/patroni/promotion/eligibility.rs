@@ -1,7 +1,7 @@
 //! Objections to a new leader that Patroni would raise late, or not at all.
 
 use super::Switchover;
-use crate::engine::answer::identifier;
+use crate::engine_api::answer::identifier;
 use crate::engines::patroni::rest::{ClusterMember, ClusterView};
 use crate::engines::postgres::clients::resume_replay_hint;
 use crate::model::{Namespace, Objection, PodName, Rule, SyncState, Topology};

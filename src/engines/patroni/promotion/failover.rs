@@ -14,8 +14,10 @@
 //! lock, and rewinds it otherwise.
 
 use super::{Failover, eligibility, no_dcs, required_replicas, steps};
-use crate::engine::answer::identifier;
-use crate::engine::{DataLoss, FailoverDetails, MemberServer, Promotion, Redirect, Unreplicated};
+use crate::engine_api::answer::identifier;
+use crate::engine_api::{
+    DataLoss, FailoverDetails, MemberServer, Promotion, Redirect, Unreplicated,
+};
 use crate::engines::patroni::rest::ClusterView;
 use crate::engines::postgres::{self, describe_data_loss};
 use crate::model::{Objection, Rule};

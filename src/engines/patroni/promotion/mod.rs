@@ -22,9 +22,9 @@ mod steps;
 mod tests;
 
 use super::rest::ApiState;
-use crate::engine::probed::ProbedPods;
-use crate::engine::replication::{self, Replication};
-use crate::engine::{
+use crate::engine_api::probed::ProbedPods;
+use crate::engine_api::replication::{self, Replication};
+use crate::engine_api::{
     FailoverDetails, ProbeAnswers, Promotion, PromotionMethods, Redirect, SwitchoverDetails,
 };
 use crate::engines::postgres;

@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Failover, Switchover};
-use crate::engine::condition::Condition;
-use crate::engine::{MemberServer, ProbeAnswers};
+use crate::engine_api::condition::Condition;
+use crate::engine_api::{MemberServer, ProbeAnswers};
 use crate::engines::patroni::operations;
 use crate::model::{Known, Member, Role, Topology, Verdict};
 use crate::phrase::few;

@@ -3,7 +3,7 @@
 
 use super::super::ENGINE;
 use super::METHODS;
-use crate::engine::{
+use crate::engine_api::{
     FailedPrimary, FailoverDetails, MemberServer, PlanPromotion, ProbeAnswers, Promotion,
     PromotionRequest, Redirect, SwitchoverDetails, SwitchoverPath,
 };

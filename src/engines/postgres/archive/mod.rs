@@ -12,7 +12,7 @@ use serde::Deserialize;
 use super::operations;
 use super::server::Server;
 use super::topology::{ProbedPods, read_pods};
-use crate::engine::{MemberServer, ProbeAnswers, Rebuild, RebuildRequest, RemovalRequest};
+use crate::engine_api::{MemberServer, ProbeAnswers, Rebuild, RebuildRequest, RemovalRequest};
 use crate::model::{Code, Command, Finding, Objection, Request, Rule, Severity, Workload};
 use crate::phrase::count;
 use crate::plan::{Effect, Step, Timeout, Undo};

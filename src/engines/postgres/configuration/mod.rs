@@ -1,7 +1,7 @@
 //! The configuration files of PostgreSQL. Roles and jobs are in tables, which replicate.
 
 use super::{PROBE_ID, operations};
-use crate::engine::configuration::Configurator;
+use crate::engine_api::configuration::Configurator;
 
 const SCRIPT: &str = concat!(
     include_str!("../../env_or_file.sh"),

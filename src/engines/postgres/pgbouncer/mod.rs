@@ -5,9 +5,9 @@
 //! Tested with PgBouncer 1.24.
 
 use super::operations::{DISCONNECT_POOLS, PAUSE_POOLS, RESUME_POOLS, VERIFY_POOLS};
-use crate::engine::answer::{self, identifier, stdout_of};
-use crate::engine::operation::{Definition, Parameter};
-use crate::engine::script::{change_argv, probe_argv};
+use crate::engine_api::answer::{self, identifier, stdout_of};
+use crate::engine_api::operation::{Definition, Parameter};
+use crate::engine_api::script::{change_argv, probe_argv};
 use crate::model::{ContainerName, ContainerSpec, POOLER_PROBE, Pod, Probe, ProbeOutput};
 use crate::plan::Operation;
 

@@ -1,7 +1,7 @@
 //! The facts that only plans need: the result of a new login, and the unlogged tables.
 
-use crate::engine::script::probe_argv;
-use crate::engine::{ProbeAnswers, answer};
+use crate::engine_api::script::probe_argv;
+use crate::engine_api::{ProbeAnswers, answer};
 use crate::model::{ContainerName, Probe};
 use crate::phrase::name_or_quote;
 

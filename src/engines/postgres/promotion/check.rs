@@ -2,9 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::engine::ProbeAnswers;
-use crate::engine::condition::Condition;
-use crate::engine::removal::passes_if;
+use crate::engine_api::ProbeAnswers;
+use crate::engine_api::condition::Condition;
+use crate::engine_api::removal::passes_if;
 use crate::engines::postgres::server::Server;
 use crate::engines::postgres::topology::{ProbedPod, ProbedPods, read_pods};
 use crate::model::Verdict;

@@ -7,10 +7,10 @@
 use super::check::{PromotionCheck, slot_names};
 use super::steps::{self, REPLICATION_TIMEOUT};
 use super::{Failover, Switchover};
-use crate::engine::answer::identifier;
-use crate::engine::condition::Condition;
-use crate::engine::promotion::wait_until;
-use crate::engine::{MemberServer, Promotion};
+use crate::engine_api::answer::identifier;
+use crate::engine_api::condition::Condition;
+use crate::engine_api::promotion::wait_until;
+use crate::engine_api::{MemberServer, Promotion};
 use crate::engines::postgres::operations;
 use crate::engines::postgres::server::{Lsn, Server, SlotRow};
 use crate::engines::postgres::slots::{list_names, outside_slots};

@@ -1,7 +1,7 @@
 //! Objections to promoting a standby, and notes for the plan.
 
 use super::{Switchover, names};
-use crate::engine::replication::check_dns_name;
+use crate::engine_api::replication::check_dns_name;
 use crate::engines::postgres::clients::resume_replay_hint;
 use crate::engines::postgres::server::Server;
 use crate::model::{Known, Namespace, Objection, Rule};

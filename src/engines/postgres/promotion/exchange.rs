@@ -11,10 +11,10 @@
 use super::check::PromotionCheck;
 use super::steps::{self, REJOIN_TIMEOUT, REPLICATION_TIMEOUT};
 use super::{Failover, Switchover, eligibility};
-use crate::engine::condition::Condition;
-use crate::engine::promotion::wait_until;
-use crate::engine::replication::Responding;
-use crate::engine::{
+use crate::engine_api::condition::Condition;
+use crate::engine_api::promotion::wait_until;
+use crate::engine_api::replication::Responding;
+use crate::engine_api::{
     ExchangeDetails, FailoverByExchangeDetails, MemberServer, Promotion, PromotionRequest, Takeover,
 };
 use crate::engines::postgres::server::Server;

@@ -15,9 +15,9 @@ use serde::Deserialize;
 
 use super::steps::Address;
 use super::{Failover, eligibility, names, steps};
-use crate::engine::replication::check_dns_name;
-use crate::engine::script::probe_argv;
-use crate::engine::{
+use crate::engine_api::replication::check_dns_name;
+use crate::engine_api::script::probe_argv;
+use crate::engine_api::{
     AcceptedLoss, DataLoss, FailedPrimary, FailoverDetails, HelperTask, MemberServer, ProbeAnswers,
     Promotion, Redirect, Unreplicated, answer,
 };

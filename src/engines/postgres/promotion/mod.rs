@@ -29,9 +29,9 @@ pub(super) use self::steps::{
 };
 use super::topology::{Details, read_pods};
 use super::{Server, preconditions};
-use crate::engine::probed::ProbedPods;
-use crate::engine::replication::{self, Replication};
-use crate::engine::{
+use crate::engine_api::probed::ProbedPods;
+use crate::engine_api::replication::{self, Replication};
+use crate::engine_api::{
     ElectionDetails, FailedPrimary, FailoverDetails, MemberServer, OldPrimary, ProbeAnswers,
     Promotion, PromotionMethods, PromotionRequest, Redirect, SwitchoverDetails, SwitchoverPath,
 };

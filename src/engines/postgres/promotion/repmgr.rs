@@ -12,9 +12,9 @@
 use super::check::PromotionCheck;
 use super::steps::{self, REPLICATION_TIMEOUT};
 use super::{Switchover, eligibility};
-use crate::engine::condition::Condition;
-use crate::engine::promotion::wait_until;
-use crate::engine::{
+use crate::engine_api::condition::Condition;
+use crate::engine_api::promotion::wait_until;
+use crate::engine_api::{
     ElectionDetails, FailoverManager, MemberServer, ProbeAnswers, Promotion, Rebuild,
 };
 use crate::engines::postgres::operations;

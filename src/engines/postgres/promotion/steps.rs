@@ -2,11 +2,11 @@
 
 use super::Switchover;
 use super::check::{PromotionCheck, slot_names, slots_dropped, slots_exist};
-use crate::engine::condition::Condition;
-use crate::engine::operation::Definition;
-use crate::engine::promotion::step;
-use crate::engine::removal::observed_undo;
-use crate::engine::{MemberServer, ProbeAnswers, PromotionRequest};
+use crate::engine_api::condition::Condition;
+use crate::engine_api::operation::Definition;
+use crate::engine_api::promotion::step;
+use crate::engine_api::removal::observed_undo;
+use crate::engine_api::{MemberServer, ProbeAnswers, PromotionRequest};
 use crate::engines::postgres::operations;
 use crate::engines::postgres::topology::read_pods;
 use crate::plan::{AppliedWhen, Check, Effect, Operation, Step, Timeout, Undo, When};

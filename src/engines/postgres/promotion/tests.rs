@@ -5,7 +5,7 @@ mod wal_readers;
 use serde_json::{Value, json};
 
 use super::METHODS;
-use crate::engine::{
+use crate::engine_api::{
     FailedPrimary, FailoverDetails, MemberServer, PlanPromotion, ProbeAnswers, Promotion,
     PromotionRequest, SwitchoverDetails, SwitchoverPath,
 };

@@ -1,8 +1,8 @@
 //! Unlogged tables, which are not replicated: a promotion empties them on all members.
 //! <https://www.postgresql.org/docs/current/sql-createtable.html#SQL-CREATETABLE-UNLOGGED>
 
-use crate::engine::script::probe_argv;
-use crate::engine::{MemberServer, ProbeAnswers, answer};
+use crate::engine_api::script::probe_argv;
+use crate::engine_api::{MemberServer, ProbeAnswers, answer};
 use crate::model::{Objection, ObjectionKind, Probe, Rule};
 use crate::phrase::{few, name_or_quote};
 

@@ -3,7 +3,7 @@
 
 use super::consumers::{self, SlotManager};
 use super::{Failover, Switchover, activation};
-use crate::engine::{ElectionDetails, ExchangeDetails, Promotion, SwitchoverDetails};
+use crate::engine_api::{ElectionDetails, ExchangeDetails, Promotion, SwitchoverDetails};
 use crate::engines::postgres::archive::{self, RemainingWal};
 use crate::model::in_same_statefulset;
 use crate::phrase::text;

@@ -1,9 +1,9 @@
 //! What the clients of Redis and Valkey find, and the cures.
 
 use super::CLIENT;
-use crate::engine::clients::{Clients, Cure, Listener, Opening, Trouble};
-use crate::engine::operation::Parameter::{self, Name, Number, Optional};
-use crate::engine::repair::{RESET_PASSWORD, Repair, Streams};
+use crate::engine_api::clients::{Clients, Cure, Listener, Opening, Trouble};
+use crate::engine_api::operation::Parameter::{self, Name, Number, Optional};
+use crate::engine_api::repair::{RESET_PASSWORD, Repair, Streams};
 
 const ACCOUNTS: &str = concat!(
     include_str!("../../env_or_file.sh"),

@@ -2,7 +2,7 @@
 //! <https://github.com/redis/redis/issues/6738>
 
 use super::{CLIENT, operations, probe};
-use crate::engine::configuration::{Configurator, MemoryKeeper};
+use crate::engine_api::configuration::{Configurator, MemoryKeeper};
 use crate::model::{ContainerName, Workload};
 
 fn script(workload: &Workload, server: &ContainerName) -> String {

@@ -3,9 +3,9 @@
 use serde::{Deserialize, Serialize};
 
 use super::sentinel_switchover::FENCE_REPLICAS;
-use crate::engine::answer::identifier;
-use crate::engine::condition::Condition;
-use crate::engine::{MemberServer, ProbeAnswers};
+use crate::engine_api::answer::identifier;
+use crate::engine_api::condition::Condition;
+use crate::engine_api::{MemberServer, ProbeAnswers};
 use crate::engines::redis::sentinel::MonitoredMaster;
 use crate::engines::redis::server::Server;
 use crate::engines::redis::topology::{ProbedPod, ProbedPods, is_cluster, is_managed, read_pods};

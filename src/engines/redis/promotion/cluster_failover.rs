@@ -4,7 +4,7 @@
 use super::Switchover;
 use super::check::{is_master, replicates_from};
 use super::preconditions::test_logins;
-use crate::engine::{MemberServer, Promotion, Redirect, SwitchoverDetails};
+use crate::engine_api::{MemberServer, Promotion, Redirect, SwitchoverDetails};
 use crate::engines::redis::cluster::{ClusterView, slots};
 use crate::engines::redis::operations;
 use crate::model::{Objection, Rule};

@@ -8,8 +8,8 @@
 
 use super::Failover;
 use super::check::{pod_replicates_from, replicates_from};
-use crate::engine::voting_group::is_majority;
-use crate::engine::{FailoverDetails, MemberServer, Promotion, Redirect, Rejoin, Unreplicated};
+use crate::engine_api::voting_group::is_majority;
+use crate::engine_api::{FailoverDetails, MemberServer, Promotion, Redirect, Rejoin, Unreplicated};
 use crate::engines::redis::cluster::{ClusterNode, ClusterView};
 use crate::engines::redis::operations;
 use crate::engines::redis::server::Server;

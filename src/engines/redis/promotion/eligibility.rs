@@ -1,8 +1,8 @@
 //! Whether a replica can become the master.
 
 use super::Switchover;
-use crate::engine::MemberServer;
-use crate::engine::answer::identifier;
+use crate::engine_api::MemberServer;
+use crate::engine_api::answer::identifier;
 use crate::engines::redis::server::{ConnectedReplica, Server};
 use crate::engines::redis::topology::{ProbedPod, ProbedPods};
 use crate::model::{ContainerName, Known, Objection, Rule, Workload, mount_containing};

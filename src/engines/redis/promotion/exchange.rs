@@ -16,9 +16,9 @@ use super::eligibility::{self, is_on_pvc};
 use super::failover_command::{COMMAND_TIMEOUT, REPLICATION_TIMEOUT};
 use super::preconditions::test_logins;
 use super::{FENCE_REPLICAS, Failover, Switchover};
-use crate::engine::operation::Definition;
-use crate::engine::promotion::wait_until;
-use crate::engine::{
+use crate::engine_api::operation::Definition;
+use crate::engine_api::promotion::wait_until;
+use crate::engine_api::{
     ExchangeDetails, FailoverByExchangeDetails, MemberServer, Promotion, PromotionRequest, Takeover,
 };
 use crate::engines::redis::persistence::{

@@ -21,10 +21,10 @@ use super::failover_command::{
     test_save_role,
 };
 use super::{Failover, eligibility};
-use crate::engine::answer::identifier;
-use crate::engine::promotion::step;
-use crate::engine::replication::{check_dns_name, not_most_advanced};
-use crate::engine::{
+use crate::engine_api::answer::identifier;
+use crate::engine_api::promotion::step;
+use crate::engine_api::replication::{check_dns_name, not_most_advanced};
+use crate::engine_api::{
     DataLoss, FailedPrimary, FailoverDetails, HelperTask, MemberServer, Promotion, Redirect,
     Rejoin, Unreplicated,
 };

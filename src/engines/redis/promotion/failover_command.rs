@@ -4,9 +4,9 @@
 use super::check::{has_data, is_master, replicates_from};
 use super::preconditions::test_logins;
 use super::{Switchover, eligibility};
-use crate::engine::promotion::step;
-use crate::engine::replication::check_dns_name;
-use crate::engine::{MemberServer, Promotion, SwitchoverDetails};
+use crate::engine_api::promotion::step;
+use crate::engine_api::replication::check_dns_name;
+use crate::engine_api::{MemberServer, Promotion, SwitchoverDetails};
 use crate::engines::redis::operations;
 use crate::engines::redis::server::Upstream;
 use crate::plan::{AppliedWhen, Effect, Reversal, Step, Summary, Timeout, Undo};

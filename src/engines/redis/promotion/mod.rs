@@ -31,8 +31,8 @@ use super::cluster::ClusterView;
 use super::former_pods::{Former, forget, forget_demoted};
 use super::server::Server;
 use super::topology::{Details, ProbedPods, has_sentinels, is_cluster, is_managed, read_pods};
-use crate::engine::replication::{self, Replication};
-use crate::engine::{
+use crate::engine_api::replication::{self, Replication};
+use crate::engine_api::{
     FailoverDetails, FailoverManager, MemberServer, ProbeAnswers, Promotion, PromotionMethods,
     SwitchoverDetails,
 };

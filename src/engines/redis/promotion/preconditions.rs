@@ -2,7 +2,7 @@
 
 use super::Switchover;
 use super::failover_command::COMMAND_TIMEOUT;
-use crate::engine::MemberServer;
+use crate::engine_api::MemberServer;
 use crate::engines::redis::operations;
 use crate::plan::{Step, Undo};
 

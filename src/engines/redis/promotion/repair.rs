@@ -7,9 +7,11 @@ use super::check::{has_data, has_highest_offset, is_master, is_not_being_replace
 use super::eligibility::check_role_saved;
 use super::failover::rejoin;
 use super::failover_command::{COMMAND_TIMEOUT, replicate_from, save_role};
-use crate::engine::answer::identifier;
-use crate::engine::promotion::step;
-use crate::engine::{MemberServer, ProbeAnswers, Promotion, Rejoin, RepairDetails, RepairRequest};
+use crate::engine_api::answer::identifier;
+use crate::engine_api::promotion::step;
+use crate::engine_api::{
+    MemberServer, ProbeAnswers, Promotion, Rejoin, RepairDetails, RepairRequest,
+};
 use crate::engines::redis::operations;
 use crate::engines::redis::sentinel::MonitoredMaster;
 use crate::engines::redis::server::Server;

@@ -10,8 +10,8 @@ use super::check::{
     is_promoted, pod_replicates_from, replicates_from, sentinel_prefers, sentinel_reports_master,
 };
 use super::sentinel_switchover::{FAILOVER, HIGHEST_PRIORITY, STEP_TIMEOUT, check_priorities};
-use crate::engine::promotion::step;
-use crate::engine::{FailoverDetails, MemberServer, Promotion, Redirect, Rejoin, Unreplicated};
+use crate::engine_api::promotion::step;
+use crate::engine_api::{FailoverDetails, MemberServer, Promotion, Redirect, Rejoin, Unreplicated};
 use crate::engines::redis::topology::ProbedPod;
 use crate::engines::redis::{modules, operations};
 use crate::model::{Objection, Rule};

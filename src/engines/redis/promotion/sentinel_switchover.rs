@@ -12,10 +12,10 @@ use super::check::{
 use super::preconditions::test_logins;
 use super::sentinel_failover::SAVES_PASSWORDS;
 use super::{Switchover, eligibility};
-use crate::engine::answer::identifier;
-use crate::engine::operation::Definition;
-use crate::engine::promotion::step;
-use crate::engine::{MemberServer, Promotion, Redirect, SwitchoverDetails};
+use crate::engine_api::answer::identifier;
+use crate::engine_api::operation::Definition;
+use crate::engine_api::promotion::step;
+use crate::engine_api::{MemberServer, Promotion, Redirect, SwitchoverDetails};
 use crate::engines::redis::sentinel::MonitoredMaster;
 use crate::engines::redis::server::Server;
 use crate::engines::redis::topology::ProbedPod;

@@ -4,7 +4,7 @@
 use super::super::ENGINE;
 use super::super::tests::{NODE, REDIS, SHARD, answers, pods};
 use super::METHODS;
-use crate::engine::{
+use crate::engine_api::{
     FailedPrimary, FailoverDetails, MemberServer, PlanPromotion, ProbeAnswers, Promotion,
     PromotionRequest, Redirect, Rejoin, RepairDetails, RepairRequest, SwitchoverDetails,
     SwitchoverPath,

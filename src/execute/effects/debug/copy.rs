@@ -18,7 +18,7 @@ use crate::execute::effects::{StageProgress, helper, ownership, remove, volume_s
 use crate::model::{Measure, SAVED_LABEL, SavedState, saved_claim_name};
 use crate::phrase::{Quote, Text, kubectl, quantity, text};
 use crate::plan::{DebugStage, ObjectRef};
-use crate::ui::Ui;
+use crate::terminal::Ui;
 use crate::wire::parse_bytes;
 
 /// The annotation of a copy with its own uid. A PVC that was created again from its manifest has

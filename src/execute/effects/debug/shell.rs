@@ -12,7 +12,7 @@ use crate::execute::effects::statefulset;
 use crate::execute::{SendError, kubectl_exec};
 use crate::phrase::{kubectl, list, text};
 use crate::plan::DebugStage;
-use crate::ui::Ui;
+use crate::terminal::Ui;
 
 /// Runs a command or a shell, and records its exit code in the file $2 of the directory $1. The
 /// exit code of kubectl alone does not distinguish a failed command from a lost connection.

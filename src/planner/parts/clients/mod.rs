@@ -9,7 +9,7 @@ use super::gitops;
 use crate::analyze::facts::poolers::PROXIES;
 use crate::analyze::facts::route::{Route, address_list, gives_names, is_in_selector};
 use crate::analyze::{POD_NAME_LABEL, is_for_writes, is_primary_label};
-use crate::engine::MemberServer;
+use crate::engine_api::MemberServer;
 use crate::model::{
     AddressList, Answer, Known, Meta, Objection, POOLER_PROBE, Pod, PodName, ProbeOutput, Resource,
     Rule, Service, Snapshot, Verdict,

@@ -17,7 +17,7 @@
 //! ```
 //!
 //! A command describes its own part as [`Work`]. An engine describes its part in one function,
-//! [`Restart::maintenance`](crate::engine::Restart::maintenance). [`Downtime::plan`] puts both in
+//! [`Restart::maintenance`](crate::engine_api::Restart::maintenance). [`Downtime::plan`] puts both in
 //! this order, and records in the plan why a stage has no step.
 
 pub(crate) mod estimate;
@@ -33,7 +33,7 @@ use super::draft::Draft;
 use super::early_route;
 use super::pooler::PoolerPause;
 use crate::analyze::facts::PodState;
-use crate::engine::{Maintenance, StopRequest};
+use crate::engine_api::{Maintenance, StopRequest};
 use crate::model::{Objection, PodName, Role};
 use crate::plan::{
     AppliedWhen, Check, DowntimeStage, EarlyRoute, Effect, NextNode, ObjectRef, Omission,

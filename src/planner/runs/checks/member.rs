@@ -6,7 +6,7 @@ use crate::analyze::start_failure;
 use crate::model::{Claim, Known, NodeName, Pod, PodName, Resource, Role, Verdict};
 use crate::plan::{BoundVolume, MemberIs, ObjectRef, RequiredReads};
 use crate::planner::Situation;
-use crate::planner::commands::debug;
+use crate::planner::operations::debug;
 use crate::planner::parts::rejoined::{has_rejoined, is_in_sync, is_ready};
 use crate::planner::parts::{commits, configuration, files};
 

@@ -17,7 +17,7 @@ use crate::model::{
 use crate::phrase::Quote;
 use crate::plan::{Check, EngineCheck, ObjectRef, Plan, RequiredReads, is_word};
 use crate::planner::Situation;
-use crate::planner::commands::{migrate, promote};
+use crate::planner::operations::{migrate, promote};
 #[cfg(test)]
 pub(in crate::planner) use roles::is_not_replaced;
 pub use roles::{possible_other_primary, writable_replica};

@@ -3,7 +3,7 @@
 use crate::model::{Node, Resource, Verdict};
 use crate::plan::{NodeIs, ObjectRef, RequiredReads};
 use crate::planner::Situation;
-use crate::planner::commands::migrate::{check_node_stable, is_unreachable};
+use crate::planner::operations::migrate::{check_node_stable, is_unreachable};
 
 pub(super) fn describe(ObjectRef { name, .. }: &ObjectRef, is: &NodeIs) -> String {
     let state = match is {

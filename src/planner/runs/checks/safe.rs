@@ -3,10 +3,10 @@
 use crate::model::{Objection, PodName, Rule, Verdict};
 use crate::plan::{Check, Effect, Goal, ObjectRef, Plan, RequiredReads, SafeTo};
 use crate::planner::Situation;
-use crate::planner::commands::promote::{self, loss};
-use crate::planner::commands::scale::objections::{check_data_kept, scale_down_objections};
-use crate::planner::commands::scale::{down, up};
-use crate::planner::commands::{debug, drain, migrate, restart};
+use crate::planner::operations::promote::{self, loss};
+use crate::planner::operations::scale::objections::{check_data_kept, scale_down_objections};
+use crate::planner::operations::scale::{down, up};
+use crate::planner::operations::{debug, drain, migrate, restart};
 use crate::planner::parts::objections::check_other_copies;
 use crate::planner::parts::stop;
 

@@ -4,7 +4,7 @@ use super::judge_deleted;
 use crate::model::{Claim, Known, Snapshot, Verdict};
 use crate::plan::{ClaimIs, ObjectRef, Plan, RequiredReads, VolumeIs};
 use crate::planner::Situation;
-use crate::planner::commands::restart::storage::{has_grown, is_expanded};
+use crate::planner::operations::restart::storage::{has_grown, is_expanded};
 
 pub(super) fn describe_claim(ObjectRef { name, .. }: &ObjectRef, is: &ClaimIs) -> String {
     match is {

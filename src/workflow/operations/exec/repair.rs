@@ -7,12 +7,12 @@ use std::process::{Child, Stdio};
 use super::{hand_over, not_started};
 use crate::cluster::Cluster;
 use crate::collect::read_recipients;
-use crate::engine::RepairCall;
+use crate::engine_api::RepairCall;
 use crate::execute::kubectl_exec;
 use crate::failure::{Failure, FailureKind};
 use crate::model::{PodName, Recipient, RecipientKind, Uid};
 use crate::planner::{Situation, session};
-use crate::ui::Written;
+use crate::terminal::Written;
 use crate::workflow::context::Context;
 
 /// The most that is read of a value. The member may be compromised.

@@ -8,12 +8,12 @@ use crate::collect::{
     Collected, Diagnostics, Keep, ReadRequest, probe_members, read_cluster, read_deployments,
     read_diagnostics, review_volume_access,
 };
-use crate::engine::Places;
+use crate::engine_api::Places;
 use crate::failure::Failure;
 use crate::journal;
 use crate::model::{Gap, Resource, Snapshot};
 use crate::phrase::{Text, text};
-use crate::ui::Progress;
+use crate::terminal::Progress;
 use crate::workflow::target::{deleted_by_runs, no_controller};
 
 /// Without --probe, the databases of a namespace are queried if they have at most so many members.

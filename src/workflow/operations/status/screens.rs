@@ -8,10 +8,10 @@ use crate::failure::{Failure, FailureKind};
 use crate::model::{NodeName, Overrides, Resource, Snapshot, Workload};
 use crate::planner::Situation;
 use crate::planner::drain::{Drain, departures};
-use crate::ui::Written;
+use crate::terminal::Written;
 use crate::view::list::{self, Line, Namespaces};
 use crate::view::{Layout, Screen, Width, json, status};
-use crate::{advise, view};
+use crate::{suggestions, view};
 
 impl StatusView<'_> {
     pub(super) fn show(&self, snapshot: &Snapshot, problems: &[String]) -> Result<(), Failure> {
@@ -172,7 +172,7 @@ impl StatusView<'_> {
 
         let mut reports: Vec<Report> = Vec::new();
         for mut sets in databases {
-            advise::check_commands(
+            suggestions::check_commands(
                 snapshot,
                 &criteria,
                 self.request.queries.container.as_deref(),

@@ -6,7 +6,6 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::{Draft, StatusView};
-use crate::advise;
 use crate::analyze::Analysis;
 use crate::analyze::report::Report;
 use crate::cluster::Cluster;
@@ -14,7 +13,8 @@ use crate::failure::{Failure, FailureKind};
 use crate::model::{Code, FindingRef, Resource, Snapshot, Workload};
 use crate::phrase::{self, Flags, Text, few, kubectl, text};
 use crate::planner::{self, Situation};
-use crate::ui::Written;
+use crate::suggestions;
+use crate::terminal::Written;
 use crate::view::text;
 
 /// The shortest pause between two reads. After a slower read, the pause is as long as the read.
@@ -130,7 +130,7 @@ impl StatusView<'_> {
         for sets in snapshot.databases() {
             let mut reports = Report::of_sets(analysis.database(&sets).sets);
             let container = self.request.queries.container.as_deref();
-            advise::check_commands(snapshot, &criteria, container, &mut reports);
+            suggestions::check_commands(snapshot, &criteria, container, &mut reports);
             let first: &Workload = sets[0];
             let report = Report::of_database(&reports).into_owned();
             let state = state_of(

@@ -8,7 +8,7 @@ use crate::collect::Collected;
 use crate::failure::{Failure, FailureKind};
 use crate::model::VolumeUsage;
 use crate::phrase::text;
-use crate::ui::Written;
+use crate::terminal::Written;
 use crate::view;
 
 /// The pause between two updates of `--watch`.

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{LOSS_OUTPUT, METHODS, Scene, member_server, step_descriptions, without_primary};
-use crate::engine::{
+use crate::engine_api::{
     MemberServer, PlanPromotion, Promotion, RepairRequest, SwitchoverDetails, SwitchoverPath,
 };
 use crate::engines::postgres::promotion::repair;
