@@ -142,7 +142,7 @@ pub fn departures(situation: &Situation<'_>, request: &Drain) -> Vec<Departure> 
     };
     let mut departures = Vec::new();
     let mut stopped = Vec::new();
-    for row in situation.database.rows.iter().rev().filter(is_on_node) {
+    for row in situation.rows().rev().filter(is_on_node) {
         let way = way(situation, row, request);
         let (switchover, mut objections) = match switchover(situation, row, way, request) {
             Ok(switchover) => (switchover, Vec::new()),
@@ -214,11 +214,7 @@ fn keep_running_if_one_stays(departures: &mut [Departure], node: &NodeName) {
 
 /// Finds a member that still waits for the end of another drain.
 fn check_other_nodes(situation: &Situation<'_>, node: &NodeName) -> Option<Objection> {
-    let mut unscheduled = situation
-        .database
-        .rows
-        .iter()
-        .filter(|row| row.node.is_none());
+    let mut unscheduled = situation.rows().filter(|row| row.node.is_none());
     let (member, other) = unscheduled.find_map(|row| {
         let other = situation
             .pinned_node_of(&row.pod)
@@ -331,6 +327,18 @@ fn best_candidate(
 
     let method = Method::for_candidate(situation, &best.row.pod, &promote);
     let is_exchange = matches!(method, Ok(Method::Exchange(_)));
+    // Only volumes that the node cannot use take the primary away from it.
+    let volumes = situation.mounted_volumes(&best.row.pod);
+    let could_return =
+        |node: &Node| !node.unschedulable && volumes.iter().all(|one| one.is_accessible_from(node));
+    if is_exchange && situation.node(&request.node).is_some_and(could_return) {
+        let (pod, node) = (&from.pod, &request.node);
+        let reason = format!("after an exchange of volumes, {pod} could start on {node} again");
+        let objection = Rule::NoReplica.permanent(reason);
+        return Err(vec![
+            objection.fix(format!("make room for {pod} on another node")),
+        ]);
+    }
     Ok(Switchover {
         to: best.row.pod,
         is_exchange,
@@ -386,10 +394,9 @@ fn check_departure(
             let mut found = check_eviction(situation, row, way == Way::Move, switchover.is_some());
             // The old primary takes the place of its successor, so it will be as safe to stop as
             // the successor is now.
-            let successor =
-                situation.database.rows.iter().filter(|other| {
-                    switchover.is_some_and(|switchover| switchover.to == other.pod)
-                });
+            let successor = situation
+                .rows()
+                .filter(|other| switchover.is_some_and(|switchover| switchover.to == other.pod));
             let of_successor =
                 successor.flat_map(|other| check_eviction(situation, other, true, false));
             found.extend(of_successor.filter(|objection| {
