@@ -102,24 +102,14 @@ impl Cluster {
             prompts: Prompts::Never,
             ..args.clone()
         };
+        let timeout = args.request_timeout;
         Ok(Self {
-            client: RefCell::new(connection.client),
             reconnect: Some(Box::new(reconnect)),
             token_expiry: Cell::new(connection.token_expiry),
-            errors: retry::RecentErrors::default(),
             server: connection.server,
             context: connection.context,
-            namespace: connection.namespace,
-            timeout: (!args.request_timeout.is_zero()).then_some(args.request_timeout),
-            traffic: Cell::default(),
-            pending: pending::PendingRequests::default(),
-            used_nodes: ownership::UsedNodes::default(),
-            former_nodes: ownership::FormerNodes::default(),
-            warnings: RefCell::default(),
-            has_route_lasted: Cell::default(),
-            idle_shells: exec::IdleShells::default(),
-            timeouts: exec::RecentTimeouts::default(),
-            passwords: exec::SharedPasswords::default(),
+            timeout: (!timeout.is_zero()).then_some(timeout),
+            ..Self::from_client(connection.client, &connection.namespace, timeout)
         })
     }
 
@@ -131,7 +121,7 @@ impl Cluster {
         )
     }
 
-    /// Wraps a given client, for tests.
+    /// Wraps a client, which cannot connect again.
     pub fn from_client(client: Client, namespace: &str, timeout: Duration) -> Self {
         Self {
             client: RefCell::new(client),

@@ -217,7 +217,8 @@ macro_rules! operations {
                 };
         )+
         /// All operations of this engine.
-        pub(super) const OPERATIONS: $crate::engine_api::Operations = $crate::engine_api::Operations {
+        pub(super) const OPERATIONS: $crate::engine_api::Operations =
+            $crate::engine_api::Operations {
             definitions: &[$($constant),+],
             ..$crate::engine_api::Operations::NONE
         };

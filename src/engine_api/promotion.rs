@@ -137,9 +137,7 @@ impl MemberServer {
         );
         Step::idempotent(
             effect,
-            Undo::NotNeeded {
-                why: "clients reconnect".to_owned(),
-            },
+            Undo::not_needed("clients reconnect"),
             Timeout::seconds(60),
         )
     }
@@ -506,9 +504,7 @@ pub(crate) fn wait_until(check: Check, timeout: Timeout) -> Step {
     let effect = Effect::Wait {
         description: format!("wait until {check}"),
     };
-    let undo = Undo::NotNeeded {
-        why: "waiting changes nothing".to_owned(),
-    };
+    let undo = Undo::not_needed("waiting changes nothing");
     Step {
         ensures: vec![check],
         ..Step::idempotent(effect, undo, timeout)

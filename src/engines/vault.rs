@@ -285,9 +285,7 @@ fn drain(answers: &ProbeAnswers<'_>, request: &StopRequest<'_>) -> Option<Step> 
         .members
         .iter()
         .find(|member| member.role == Known::Value(Role::Peer) && !member.is_leader)?;
-    let undo = Undo::NotNeeded {
-        why: "clients follow the active server".to_owned(),
-    };
+    let undo = Undo::not_needed("clients follow the active server");
     Some(Step::observed(
         step_down(answers, server)?,
         Leadership::IsLed.check(&server.pod.name),

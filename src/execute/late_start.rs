@@ -47,9 +47,7 @@ impl LateStart<'_> {
             member: self.member.clone(),
             awaits_node: true,
         };
-        let undo = Undo::NotNeeded {
-            why: "it is only checked".to_owned(),
-        };
+        let undo = Undo::not_needed("it is only checked");
         let step = Step::idempotent(release, undo, Timeout::seconds(1));
         let start = self.plan.clone().with_phases([Phase::of([step])]);
         let preflight = Preflight {

@@ -1,5 +1,5 @@
-//! The commands that findings suggest. They are values: `suggestions` finds out what they would do, and
-//! they are printed only at the end.
+//! The commands that findings suggest. They are values: `suggestions` finds out what they would
+//! do, and they are printed only at the end.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;

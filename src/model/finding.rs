@@ -347,6 +347,15 @@ pub enum Severity {
 }
 
 impl Severity {
+    /// Critical, or else a warning.
+    pub fn critical_if(is_critical: bool) -> Self {
+        if is_critical {
+            Self::Critical
+        } else {
+            Self::Warning
+        }
+    }
+
     /// The label at the beginning of the line.
     pub fn word(self) -> &'static str {
         self.into()

@@ -179,7 +179,7 @@ pub enum Outcome {
 
 impl Outcome {
     /// Reads the result of a command. The last line of a script is `ok VALUE`, or `again`, `failed`
-    /// or `unknown` with a reason (`engine_api/result.sh`). Other programs have only their exit code.
+    /// or `unknown` with a reason (`engine_api/result.sh`). Other programs have only an exit code.
     pub fn of(argv: &[String], answer: Answer) -> Self {
         let (exit_code, stdout, stderr) = match answer {
             Answer::Ended {

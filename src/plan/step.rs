@@ -142,6 +142,11 @@ impl Undo {
         }
     }
 
+    /// Creates [`Undo::Impossible`].
+    pub fn impossible(why: impl Into<Text>) -> Self {
+        Self::Impossible { why: why.into() }
+    }
+
     /// Creates an undo with a step of its own.
     pub fn by(effect: Effect, applied_when: AppliedWhen, ensures: Vec<Check>) -> Self {
         Self::Reverse(Box::new(Reversal {

@@ -81,3 +81,12 @@ pub struct Refusal {
     /// The reasons, without duplicates.
     pub objections: Vec<Objection>,
 }
+
+impl Refusal {
+    pub(crate) fn new(operation: String, objections: Vec<Objection>) -> Self {
+        Self {
+            operation,
+            objections,
+        }
+    }
+}

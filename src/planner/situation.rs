@@ -86,9 +86,7 @@ impl<'a> Situation<'a> {
             max_lag_bytes,
         };
         let members = situation
-            .database
-            .rows
-            .iter()
+            .rows()
             .filter(|row| row.wanted)
             .map(|row| row.pod.clone());
         situation.routes = Routes::of(snapshot, &sets, members, situation.is_sharded());
@@ -262,9 +260,7 @@ impl<'a> Situation<'a> {
                 .find(|claim| claim.meta.namespace == *namespace && claim.meta.name == name.0)
         };
         let members = self
-            .database
-            .rows
-            .iter()
+            .rows()
             .filter(|row| row.role.value().is_some_and(|role| *role != Role::Detached));
         claim(name).is_some_and(|own| {
             own.predates(
@@ -287,7 +283,7 @@ impl<'a> Situation<'a> {
 
     /// The members in range whose role is unknown.
     pub fn unresponsive(&self) -> Vec<PodName> {
-        let rows = self.database.rows.iter();
+        let rows = self.rows();
         rows.filter(|row| row.wanted && row.role.value().is_none())
             .map(|row| row.pod.clone())
             .collect()
@@ -336,7 +332,7 @@ impl<'a> Situation<'a> {
 
     /// Each replica of a shard, with its primary.
     pub fn shard_replicas(&self) -> impl Iterator<Item = (&PodName, PodName)> {
-        let pods = self.database.rows.iter().map(|row| &row.pod);
+        let pods = self.rows().map(|row| &row.pod);
         pods.filter_map(|pod| Some((pod, self.shard_primary_of(pod)?)))
     }
 
@@ -405,7 +401,7 @@ impl<'a> Situation<'a> {
     /// including those of other StatefulSets.
     pub(super) fn remaining(&self, replicas: u32) -> impl Iterator<Item = &Row> {
         let end = self.workload.first_ordinal.saturating_add(replicas);
-        self.database.rows.iter().filter(move |row| {
+        self.rows().filter(move |row| {
             if self.is_own(row) {
                 row.ordinal < end
             } else {
@@ -417,9 +413,7 @@ impl<'a> Situation<'a> {
     /// The rows of all other ordinals in range, in the order of their removal: the highest first.
     pub(super) fn removed(&self, replicas: u32) -> impl Iterator<Item = &Row> {
         let end = self.workload.first_ordinal.saturating_add(replicas);
-        self.database
-            .rows
-            .iter()
+        self.rows()
             .rev()
             .filter(move |row| self.is_own(row) && row.wanted && row.ordinal >= end)
     }
@@ -493,7 +487,12 @@ impl<'a> Situation<'a> {
 
     /// The row of a member in `status`.
     pub(super) fn row_of(&self, member: &PodName) -> Option<&Row> {
-        self.database.rows.iter().find(|row| row.pod == *member)
+        self.rows().find(|row| row.pod == *member)
+    }
+
+    /// One for each member of the database.
+    pub(super) fn rows(&self) -> std::slice::Iter<'_, Row> {
+        self.database.rows.iter()
     }
 
     /// Finds a pod of the database.
@@ -710,11 +709,7 @@ impl<'a> Situation<'a> {
 
     /// Describes the downtime of a member for the engine.
     pub(super) fn maintenance_request(&self, member: &PodName) -> RemovalRequest<'a> {
-        let others = self
-            .database
-            .rows
-            .iter()
-            .filter(|row| row.wanted && row.pod != *member);
+        let others = self.rows().filter(|row| row.wanted && row.pod != *member);
         let remaining = others
             .filter_map(|row| self.pod(&row.pod))
             .map(|pod| (pod, self.container(pod)))

@@ -61,13 +61,11 @@ fn section(diff: &SetDiff, screen: &Screen) -> String {
         format!(", {engine}")
     };
     let mut out = String::new();
-    Paragraph {
-        prefix: "",
-        prefix_style: PLAIN,
-        body: &format!("{kind}/{name} in {namespace}{engine}: {verdict}"),
-        body_style: HEADLINE,
-        indent: 2,
-    }
+    Paragraph::new(
+        &format!("{kind}/{name} in {namespace}{engine}: {verdict}"),
+        2,
+    )
+    .styled(HEADLINE)
     .write(&mut out, screen);
 
     let labels = diff.findings.iter().map(|one| one.severity.word().len());
@@ -116,26 +114,19 @@ fn write_finding(out: &mut String, finding: &Prediction, indent: usize, screen: 
         Severity::Warning => WARNING,
         Severity::Note => DIM,
     };
-    Paragraph {
-        prefix: &format!("{:indent$}", finding.severity.word()),
-        prefix_style,
-        body: &finding.message,
-        body_style: PLAIN,
-        indent,
-    }
-    .write(out, screen);
+    Paragraph::new(&finding.message, indent)
+        .after(
+            &format!("{:indent$}", finding.severity.word()),
+            prefix_style,
+        )
+        .write(out, screen);
     for detail in &finding.details {
         line(out, indent, "| ", detail, screen);
     }
 }
 
 fn line(out: &mut String, indent: usize, label: &str, body: &str, screen: &Screen) {
-    Paragraph {
-        prefix: &(" ".repeat(indent) + label),
-        prefix_style: PLAIN,
-        body,
-        body_style: PLAIN,
-        indent: indent + label.len(),
-    }
-    .write(out, screen);
+    Paragraph::new(body, indent + label.len())
+        .after(&(" ".repeat(indent) + label), PLAIN)
+        .write(out, screen);
 }

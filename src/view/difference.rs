@@ -320,9 +320,7 @@ mod tests {
                 },
                 PodIs::Deleted,
             )],
-            undo: Undo::NotNeeded {
-                why: "a test".to_owned(),
-            },
+            undo: Undo::not_needed("a test"),
             timeout: Timeout::seconds(60),
         }
     }

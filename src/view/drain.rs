@@ -369,12 +369,7 @@ pub fn next_steps(outline: &Outline, scope: &str, screen: &Screen) -> String {
 }
 
 fn paragraph(out: &mut String, body: &str, body_style: anstyle::Style, screen: &Screen) {
-    Paragraph {
-        prefix: "",
-        prefix_style: PLAIN,
-        body,
-        body_style,
-        indent: 0,
-    }
-    .write(out, screen);
+    Paragraph::new(body, 0)
+        .styled(body_style)
+        .write(out, screen);
 }

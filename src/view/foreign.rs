@@ -5,7 +5,7 @@ use itertools::Itertools;
 
 use super::paragraph::Paragraph;
 use super::plan::{self, Detail};
-use super::style::{HEADLINE, PLAIN};
+use super::style::HEADLINE;
 use super::{Screen, phases};
 use crate::plan::{Effect, Footprint, Plan, Run, RunId, Sequence, Stage, Touch, touches};
 
@@ -63,14 +63,9 @@ fn is_brief(detail: Detail, screen: &Screen) -> bool {
 /// Steps are never grouped: the title of a group comes from the goal, which they need not match.
 fn brief_steps(shown: &Plan, indexes: impl IntoIterator<Item = usize>, screen: &Screen) -> String {
     let mut out = String::new();
-    Paragraph {
-        prefix: "",
-        prefix_style: PLAIN,
-        body: &plan::headline(shown),
-        body_style: HEADLINE,
-        indent: 2,
-    }
-    .write(&mut out, screen);
+    Paragraph::new(&plan::headline(shown), 2)
+        .styled(HEADLINE)
+        .write(&mut out, screen);
     for index in indexes {
         if let Some(step) = shown.step(index) {
             plan::point_of_no_return(&mut out, shown, index, screen);

@@ -74,14 +74,9 @@ pub fn history(lines: &[Line], layout: Layout, screen: &Screen) -> String {
     for line in lines.iter().rev().filter(|_| max_width.is_some()) {
         if let (_, _, Some(why)) = outcome(&line.run) {
             let prefix = format!("{}: ", super::text::clean(&line.id));
-            Paragraph {
-                prefix: &prefix,
-                prefix_style: DIM,
-                body: &why,
-                body_style: PLAIN,
-                indent: 2,
-            }
-            .write(&mut out, screen);
+            Paragraph::new(&why, 2)
+                .after(&prefix, DIM)
+                .write(&mut out, screen);
         }
     }
     out
@@ -91,13 +86,7 @@ pub fn history(lines: &[Line], layout: Layout, screen: &Screen) -> String {
 pub fn converted_run(run: &Run, screen: &Screen) -> String {
     let mut out = String::new();
     let mut write = |body: &str, body_style| {
-        let paragraph = Paragraph {
-            prefix: "",
-            prefix_style: PLAIN,
-            body,
-            body_style,
-            indent: 2,
-        };
+        let paragraph = Paragraph::new(body, 2).styled(body_style);
         paragraph.write(&mut out, screen);
     };
     write(&super::plan::headline(&run.plan), HEADLINE);

@@ -221,14 +221,9 @@ fn write_worst_findings(out: &mut String, lines: &[Line], namespaces: Namespaces
             Namespaces::Shown => format!("{} in {}: {message}", line.name, line.namespace),
             Namespaces::Hidden => format!("{}: {message}", line.name),
         };
-        Paragraph {
-            prefix: "",
-            prefix_style: PLAIN,
-            body,
-            body_style: line.findings.style(),
-            indent: 2,
-        }
-        .write(out, screen);
+        Paragraph::new(body, 2)
+            .styled(line.findings.style())
+            .write(out, screen);
     }
     if found.len() > MAX_FINDINGS {
         let more = format!(

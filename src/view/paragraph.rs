@@ -2,22 +2,44 @@
 
 use anstyle::Style;
 
-use super::style::{COMMAND, DIM, paint};
+use super::style::{COMMAND, DIM, PLAIN, paint};
 use super::{Screen, text};
 
 /// A text with a label.
 pub(super) struct Paragraph<'a> {
     /// The label on the first line, with its trailing blanks. Never a string from a cluster.
-    pub(super) prefix: &'a str,
-    pub(super) prefix_style: Style,
+    prefix: &'a str,
+    prefix_style: Style,
     /// The text; may contain strings from a cluster.
-    pub(super) body: &'a str,
-    pub(super) body_style: Style,
+    body: &'a str,
+    body_style: Style,
     /// Columns before all further lines.
-    pub(super) indent: usize,
+    indent: usize,
 }
 
-impl Paragraph<'_> {
+impl<'a> Paragraph<'a> {
+    pub(super) fn new(body: &'a str, indent: usize) -> Self {
+        Self {
+            prefix: "",
+            prefix_style: PLAIN,
+            body,
+            body_style: PLAIN,
+            indent,
+        }
+    }
+
+    pub(super) fn after(self, prefix: &'a str, prefix_style: Style) -> Self {
+        Self {
+            prefix,
+            prefix_style,
+            ..self
+        }
+    }
+
+    pub(super) fn styled(self, body_style: Style) -> Self {
+        Self { body_style, ..self }
+    }
+
     /// Appends the paragraph with a line break.
     pub(super) fn write(&self, out: &mut String, screen: &Screen) {
         let body = screen.shorten(&text::clean(self.body));

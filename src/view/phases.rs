@@ -7,7 +7,7 @@ use itertools::Itertools;
 
 use super::Screen;
 use super::paragraph::Paragraph;
-use super::style::{DIM, HEADLINE, PLAIN, WARNING};
+use super::style::{DIM, HEADLINE, WARNING};
 use crate::plan::{Effect, Goal, Plan, Stage, Step, Undo};
 
 /// Where a step is in relation to the outage, or else to the point of no return.
@@ -33,14 +33,9 @@ pub(super) fn write_phases(out: &mut String, plan: &Plan, screen: &Screen) {
         .unwrap_or_default();
     for (steps, body) in &phases {
         let prefix = format!("  {:>width$}  ", numbers(steps));
-        Paragraph {
-            prefix: &prefix,
-            prefix_style: DIM,
-            body,
-            body_style: PLAIN,
-            indent: prefix.len(),
-        }
-        .write(out, screen);
+        Paragraph::new(body, prefix.len())
+            .after(&prefix, DIM)
+            .write(out, screen);
     }
 }
 
@@ -270,13 +265,9 @@ pub(super) fn write_labelled(out: &mut String, mut lines: Vec<(&str, String)>, s
     }
     for (label, body) in &lines {
         let prefix = format!("  {label:9}");
-        Paragraph {
-            prefix: &prefix,
-            prefix_style: WARNING,
-            body,
-            body_style: HEADLINE,
-            indent: prefix.len(),
-        }
-        .write(out, screen);
+        Paragraph::new(body, prefix.len())
+            .after(&prefix, WARNING)
+            .styled(HEADLINE)
+            .write(out, screen);
     }
 }

@@ -47,14 +47,9 @@ pub fn plan(plan: &Plan, detail: Detail, screen: &Screen) -> String {
         phases::write_labelled(&mut out, phases::summary_lines(plan), screen);
         out.push('\n');
     } else if !summary.is_empty() {
-        Paragraph {
-            prefix: "  ",
-            prefix_style: PLAIN,
-            body: &summary,
-            body_style: PLAIN,
-            indent: 2,
-        }
-        .write(&mut out, screen);
+        Paragraph::new(&summary, 2)
+            .after("  ", PLAIN)
+            .write(&mut out, screen);
     }
     for (index, step) in plan.steps().enumerate() {
         if plan.outage().is_some_and(|steps| *steps.start() == index) {
@@ -92,14 +87,10 @@ pub fn plan(plan: &Plan, detail: Detail, screen: &Screen) -> String {
     }
     if detail == Detail::Effect {
         let body = "-o wide shows the checks, the timeout and the undo of each step";
-        Paragraph {
-            prefix: "  ",
-            prefix_style: PLAIN,
-            body,
-            body_style: DIM,
-            indent: 4,
-        }
-        .write(&mut out, screen);
+        Paragraph::new(body, 4)
+            .after("  ", PLAIN)
+            .styled(DIM)
+            .write(&mut out, screen);
     }
     if !plan.confirmations.is_empty() {
         draw_risks(&mut out, plan, screen);
@@ -203,38 +194,24 @@ pub(super) fn write_title(out: &mut String, subject: &str, goal: &str, screen: &
         elided: None,
         ..screen.clone()
     };
-    Paragraph {
-        prefix: "",
-        prefix_style: PLAIN,
-        body: &format!("{subject}: {}", screen.shorten(goal)),
-        body_style: HEADLINE,
-        indent: 2,
-    }
-    .write(out, &whole);
+    Paragraph::new(&format!("{subject}: {}", screen.shorten(goal)), 2)
+        .styled(HEADLINE)
+        .write(out, &whole);
 }
 
 pub(super) fn write_note(out: &mut String, note: &Text, screen: &Screen) {
-    Paragraph {
-        prefix: "  - ",
-        prefix_style: DIM,
-        body: &note.render(&screen.flags),
-        body_style: PLAIN,
-        indent: 4,
-    }
-    .write(out, screen);
+    Paragraph::new(&note.render(&screen.flags), 4)
+        .after("  - ", DIM)
+        .write(out, screen);
 }
 
 /// Puts a hint between two parts of a plan, unless it would push the headline off the screen.
 pub(super) fn join_with_hint(mut out: String, hint: &str, end: &str, screen: &Screen) -> String {
     if fits(out.lines().count() + 1 + end.lines().count(), screen) {
-        Paragraph {
-            prefix: "  ",
-            prefix_style: PLAIN,
-            body: hint,
-            body_style: DIM,
-            indent: 4,
-        }
-        .write(&mut out, screen);
+        Paragraph::new(hint, 4)
+            .after("  ", PLAIN)
+            .styled(DIM)
+            .write(&mut out, screen);
     }
     out + end
 }
@@ -278,14 +255,9 @@ pub fn ways_back(plan: &Plan, screen: &Screen) -> String {
             "becomes a replica when it returns"
         };
         out.push('\n');
-        Paragraph {
-            prefix: "",
-            prefix_style: PLAIN,
-            body: &format!("{pod} {state}."),
-            body_style: HEADLINE,
-            indent: 2,
-        }
-        .write(&mut out, screen);
+        Paragraph::new(&format!("{pod} {state}."), 2)
+            .styled(HEADLINE)
+            .write(&mut out, screen);
         // Without a node to wait for, the way that keeps the old data is the only one shown.
         let returns = node.as_ref().filter(|_| *is_fenced).map(|node| {
             if *is_cordoned {
@@ -331,14 +303,9 @@ pub fn changes(before: &Plan, now: &Plan, screen: &Screen) -> String {
             ChangeKind::New => ("  new      ", GOOD),
             ChangeKind::Gone => ("  removed  ", BAD),
         };
-        Paragraph {
-            prefix,
-            prefix_style: style,
-            body: &difference.description,
-            body_style: PLAIN,
-            indent: prefix.len(),
-        }
-        .write(&mut out, screen);
+        Paragraph::new(&difference.description, prefix.len())
+            .after(prefix, style)
+            .write(&mut out, screen);
     }
     out
 }
@@ -383,14 +350,9 @@ pub fn run(run: &Run, screen: &Screen) -> String {
         };
         let prefix = format!("  {:>2}  {word:<18}", index + 1);
         let body = step.effect.to_string();
-        Paragraph {
-            prefix: &prefix,
-            prefix_style: style,
-            body: &body,
-            body_style: PLAIN,
-            indent: prefix.len(),
-        }
-        .write(&mut out, screen);
+        Paragraph::new(&body, prefix.len())
+            .after(&prefix, style)
+            .write(&mut out, screen);
     }
     out
 }
@@ -509,14 +471,10 @@ pub(super) fn point_of_no_return(out: &mut String, plan: &Plan, index: usize, sc
 }
 
 fn line(out: &mut String, text: &str, screen: &Screen) {
-    Paragraph {
-        prefix: "  ",
-        prefix_style: PLAIN,
-        body: text,
-        body_style: WARNING,
-        indent: 2,
-    }
-    .write(out, screen);
+    Paragraph::new(text, 2)
+        .after("  ", PLAIN)
+        .styled(WARNING)
+        .write(out, screen);
 }
 
 pub(super) fn describe(step: &Step) -> String {
@@ -543,14 +501,10 @@ pub(super) fn draw_step(
         Some(member) => format!("{}; {}", describe(step), pod_creation(member)),
         None => describe(step),
     };
-    Paragraph {
-        prefix: &prefix,
-        prefix_style: DIM,
-        body: &body,
-        body_style: HEADLINE,
-        indent: INDENT,
-    }
-    .write(out, screen);
+    Paragraph::new(&body, INDENT)
+        .after(&prefix, DIM)
+        .styled(HEADLINE)
+        .write(out, screen);
 }
 
 fn draw_checks(out: &mut String, step: &Step, screen: &Screen) {
@@ -575,14 +529,9 @@ fn draw_checks(out: &mut String, step: &Step, screen: &Screen) {
     ];
     for (word, body) in lines.iter().filter(|(_, body)| !body.is_empty()) {
         let prefix = format!("{:INDENT$}{word}", "");
-        Paragraph {
-            prefix: &prefix,
-            prefix_style: DIM,
-            body,
-            body_style: PLAIN,
-            indent: prefix.len(),
-        }
-        .write(out, screen);
+        Paragraph::new(body, prefix.len())
+            .after(&prefix, DIM)
+            .write(out, screen);
     }
 }
 
@@ -626,14 +575,9 @@ fn undo(undo: &Undo) -> Text {
 pub fn notes(notes: &[impl ToText], screen: &Screen) -> String {
     let mut out = String::new();
     for note in notes {
-        Paragraph {
-            prefix: "  ",
-            prefix_style: PLAIN,
-            body: &note.to_text().render(&screen.flags),
-            body_style: PLAIN,
-            indent: 4,
-        }
-        .write(&mut out, screen);
+        Paragraph::new(&note.to_text().render(&screen.flags), 4)
+            .after("  ", PLAIN)
+            .write(&mut out, screen);
     }
     out
 }
@@ -647,9 +591,7 @@ mod tests {
     #[test]
     fn a_step_shows_its_checks_or_else_its_result_or_else_only_its_timeout() {
         let done = Check::Set(SetHas::Replicas(2));
-        let undo = Undo::NotNeeded {
-            why: "a test".to_owned(),
-        };
+        let undo = Undo::not_needed("a test");
         let mut step = Step::observed(
             Effect::SetReplicas { from: 3, to: 2 },
             done,

@@ -2,7 +2,7 @@
 
 use super::Screen;
 use super::paragraph::Paragraph;
-use super::style::{DIM, PLAIN};
+use super::style::DIM;
 use crate::model::{Allow, Objection};
 
 /// Writes the reasons of a refusal, without the headline.
@@ -44,14 +44,9 @@ pub fn reasons(objections: &[Objection], screen: &Screen) -> String {
             .into_iter()
             .filter_map(|(prefix, body)| Some((prefix, body?)))
         {
-            Paragraph {
-                prefix,
-                prefix_style: DIM,
-                body,
-                body_style: PLAIN,
-                indent: prefix.len(),
-            }
-            .write(&mut out, screen);
+            Paragraph::new(body, prefix.len())
+                .after(prefix, DIM)
+                .write(&mut out, screen);
         }
     }
     out

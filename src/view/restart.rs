@@ -139,14 +139,10 @@ enum Summaries {
 fn actions(outline: &Outline, summaries: Summaries, screen: &Screen) -> String {
     let mut out = String::new();
     let write = |out: &mut String, prefix: &str, body: &str, body_style| {
-        Paragraph {
-            prefix,
-            prefix_style: DIM,
-            body,
-            body_style,
-            indent: prefix.len().max(2),
-        }
-        .write(out, screen);
+        Paragraph::new(body, prefix.len().max(2))
+            .after(prefix, DIM)
+            .styled(body_style)
+            .write(out, screen);
     };
     let (subject, goal) = outline.headline.split_once(": ").unwrap_or_default();
     plan::write_title(&mut out, subject, goal, screen);

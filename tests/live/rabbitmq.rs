@@ -146,7 +146,8 @@ fn a_node_that_was_joined_by_hand_keeps_its_cluster_and_its_retained_messages() 
     let retain = |publish: &str| {
         let script = format!(
             "exec 3<>/dev/tcp/127.0.0.1/1883; \
-             printf '\\x10\\x0d\\0\\x04MQTT\\x04\\x02\\0\\x3c\\0\\x01c' >&3; head -c 4 <&3 >/dev/null; \
+             printf '\\x10\\x0d\\0\\x04MQTT\\x04\\x02\\0\\x3c\\0\\x01c' >&3; \
+             head -c 4 <&3 >/dev/null; \
              printf '{publish}' >&3; sleep 1"
         );
         in_pod(&namespace, "mq-1", &["bash", "-c", &script]);

@@ -42,7 +42,7 @@ const STDIN_BUFFER_BYTES: usize = 64 * 1024;
 /// dropped.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The line with which two coordinated commands report that they are ready (`engine_api/result.sh`).
+/// With this line, two coordinated commands report that they are ready (`engine_api/result.sh`).
 const READY: &str = "ready";
 
 /// How long ago the waiting command may have been ready when the other one acts: it waits for 20 s.

@@ -33,9 +33,7 @@ impl VoterRemoval {
         let stale_volume_reason = self.stale_volume_reason.map(str::to_owned);
         let undo = match stale_volume_reason.clone() {
             Some(why) => Undo::Impossible { why: why.into() },
-            None => Undo::NotNeeded {
-                why: "a server that restarts rejoins automatically".to_owned(),
-            },
+            None => Undo::not_needed("a server that restarts rejoins automatically"),
         };
         let mut objections = group.removal_objections_after_stop(request);
         let left = group.count_remaining_voters(request);

@@ -56,36 +56,16 @@ fn started_alone(probed_pods: &ProbedPods<'_>, view: &RingView<'_>) -> Option<Fi
     let predicate = "has started a ring of its own on an empty volume";
     let why = "its clients find no data";
     Some(
-        pod_finding(
+        Finding::new(
             Severity::Critical,
             Code::SeparateCluster,
-            alone,
+            alone.pod,
             predicate,
-            why,
         )
+        .why(why)
         .variant(Variant::StartedEmpty)
         .evidence(format!("the others list {} as down", former.node.address)),
     )
-}
-
-fn pod_finding(
-    severity: Severity,
-    code: Code,
-    probed: &ProbedPod<'_>,
-    predicate: &str,
-    why: &str,
-) -> Finding {
-    Finding::new(severity, code, probed.pod, predicate).why(why)
-}
-
-fn workload_finding(
-    severity: Severity,
-    code: Code,
-    workload: &Workload,
-    message: String,
-    why: &str,
-) -> Finding {
-    Finding::sentence(severity, code, workload.database_subject(), message).why(why)
 }
 
 /// A pod whose node is down for others. Members without a pod are reported separately.
@@ -117,7 +97,8 @@ fn member_down(probed_pods: &ProbedPods<'_>, member: &RingMember<'_>) -> Option<
         "nodes that cannot reach each other miss writes until a repair"
     };
     Some(
-        pod_finding(Severity::Warning, Code::MemberDown, probed, &predicate, why)
+        Finding::new(Severity::Warning, Code::MemberDown, probed.pod, predicate)
+            .why(why)
             .evidence(evidence),
     )
 }
@@ -145,26 +126,20 @@ fn membership_change(
     let predicate = format!("{activity} ({}){progress}", member.state());
     let why = "do not add or remove nodes, and run no cleanup, until it finishes";
     Some(if let Some(probed) = probed {
-        pod_finding(
-            Severity::Note,
-            Code::MembersChanging,
-            probed,
-            &predicate,
-            why,
-        )
+        Finding::new(Severity::Note, Code::MembersChanging, probed.pod, predicate).why(why)
     } else {
         let message = format!(
             "{} in the ring of {} {predicate}",
             member.node.address,
             workload.database_display()
         );
-        workload_finding(
+        Finding::sentence(
             Severity::Note,
             Code::MembersChanging,
-            workload,
+            workload.database_subject(),
             message,
-            why,
         )
+        .why(why)
     })
 }
 
@@ -203,13 +178,13 @@ fn check_serving(probed: &ProbedPod<'_>) -> Option<Finding> {
         _ => return None,
     };
     Some(
-        pod_finding(
+        Finding::new(
             Severity::Warning,
             Code::MemberNotServing,
-            probed,
+            probed.pod,
             predicate,
-            why,
         )
+        .why(why)
         .optional_evidence(evidence),
     )
 }
@@ -225,13 +200,13 @@ fn check_listed(probed: &ProbedPod<'_>, view: &RingView<'_>) -> Option<Finding> 
     missing.then(|| {
         let predicate = format!("runs, but its host ID {id} is not in the ring");
         let why = "its data does not count as a replica";
-        pod_finding(
+        Finding::new(
             Severity::Warning,
             Code::PodWithoutMember,
-            probed,
-            &predicate,
-            why,
+            probed.pod,
+            predicate,
         )
+        .why(why)
     })
 }
 
@@ -258,13 +233,15 @@ fn check_cleanup(probed: &ProbedPod<'_>) -> Option<Finding> {
         .value()
         .filter(|compactions| compactions.cleanup_running)?;
     let why = "removing a node meanwhile can lose data (CASSANDRA-16418): wait until it finishes";
-    Some(pod_finding(
-        Severity::Note,
-        Code::CleanupRunning,
-        probed,
-        "is running a cleanup",
-        why,
-    ))
+    Some(
+        Finding::new(
+            Severity::Note,
+            Code::CleanupRunning,
+            probed.pod,
+            "is running a cleanup",
+        )
+        .why(why),
+    )
 }
 
 fn check_schema(workload: &Workload, probed_pods: &ProbedPods<'_>) -> Option<Finding> {
@@ -282,13 +259,15 @@ fn check_schema(workload: &Workload, probed_pods: &ProbedPods<'_>) -> Option<Fin
     );
     let why = "reads and writes of the affected tables fail; expected only for a moment after a \
                schema change";
-    Some(workload_finding(
-        Severity::Warning,
-        Code::SchemaDisagreement,
-        workload,
-        message,
-        why,
-    ))
+    Some(
+        Finding::sentence(
+            Severity::Warning,
+            Code::SchemaDisagreement,
+            workload.database_subject(),
+            message,
+        )
+        .why(why),
+    )
 }
 
 /// Keyspaces of users with replication factor 1, in a ring of several nodes.
@@ -326,6 +305,12 @@ fn check_single_copies(
             workload.database_display()
         );
         let why = "rows are unavailable while their node is down, and lost if its volume is lost";
-        workload_finding(Severity::Warning, Code::SingleCopy, workload, message, why)
+        Finding::sentence(
+            Severity::Warning,
+            Code::SingleCopy,
+            workload.database_subject(),
+            message,
+        )
+        .why(why)
     })
 }

@@ -102,9 +102,7 @@ fn decommission_step(probed: &ProbedPod<'_>, request: &RemovalRequest<'_>) -> Op
         .command(description, nodetool::DECOMMISSION.with(&[]));
     let started =
         WithId::new(id, NodeState::Leaving).of(name, format!("{name} is leaving the ring"));
-    let undo = Undo::Impossible {
-        why: "it can rejoin only as a new, empty node".into(),
-    };
+    let undo = Undo::impossible("it can rejoin only as a new, empty node");
     let has_left = WithId::new(id, NodeState::Decommissioned)
         .of(name, format!("no other node lists {name} in its ring"));
     let step = Step::observed(effect, has_left, undo, STREAM_TIMEOUT);

@@ -93,9 +93,7 @@ fn remove(via: &MemberServer, dead: &RingMember<'_>) -> Step {
         dead.node.address
     );
     let effect = via.command(description, REMOVE_DEAD_NODE.with(&[&dead.node.host_id]));
-    let undo = Undo::Impossible {
-        why: "its old volume never starts again".into(),
-    };
+    let undo = Undo::impossible("its old volume never starts again");
     Step::idempotent(effect, undo, Rebuild::TIMEOUT)
 }
 

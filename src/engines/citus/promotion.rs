@@ -106,8 +106,6 @@ fn update_node_list(
         state: NodeState::ListedAsPrimary,
     };
     let found = found.of(to, format!("{to} is in pg_dist_node as the primary"));
-    let undo = Undo::NotNeeded {
-        why: "pg_dist_node must have the current primary".to_owned(),
-    };
+    let undo = Undo::not_needed("pg_dist_node must have the current primary");
     Ok(Some(Step::observed(effect, found, undo, METADATA_TIMEOUT)))
 }

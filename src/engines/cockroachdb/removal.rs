@@ -194,9 +194,7 @@ fn finish_decommission(admin: &ClusterAdmin<'_>) -> Step {
             .via
             .command(description, admin.operation(&DECOMMISSION, &[])),
         admin.check(NodeState::Decommissioned, "is decommissioned"),
-        Undo::Impossible {
-            why: STALE_VOLUME_REASON.into(),
-        },
+        Undo::impossible(STALE_VOLUME_REASON),
         DECOMMISSION_TIMEOUT,
     )
 }

@@ -52,11 +52,7 @@ fn check_health(workload: &Workload, view: &ClusterView) -> Option<Finding> {
         .health
         .value()
         .filter(|health| health.status != "green")?;
-    let severity = if health.status == "red" {
-        Severity::Critical
-    } else {
-        Severity::Warning
-    };
+    let severity = Severity::critical_if(health.status == "red");
     let all = health
         .active_shards
         .saturating_add(health.unassigned_shards)

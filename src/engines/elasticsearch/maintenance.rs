@@ -89,9 +89,7 @@ pub(super) fn prepare_maintenance(
         undo,
         DRAIN_TIMEOUT,
     );
-    let undo = Undo::NotNeeded {
-        why: "it is only needed while the node is down".to_owned(),
-    };
+    let undo = Undo::not_needed("it is only needed while the node is down");
     let restore = Step::observed(enable, is_enabled, undo, DRAIN_TIMEOUT);
     Maintenance {
         objections,

@@ -298,9 +298,7 @@ fn is_empty(admin: &ClusterAdmin<'_>) -> Check {
 }
 
 fn only_for_removal() -> Undo {
-    Undo::NotNeeded {
-        why: "it is only needed for the removal".to_owned(),
-    }
+    Undo::not_needed("it is only needed for the removal")
 }
 
 /// Excludes the node from shard allocation, so that its shards move to other nodes, and clears that

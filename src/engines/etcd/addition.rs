@@ -116,9 +116,7 @@ impl<'a> Newcomer<'a> {
         Step::observed(
             effect,
             removed,
-            Undo::Impossible {
-                why: "its old volume never starts again".into(),
-            },
+            Undo::impossible("its old volume never starts again"),
             TIMEOUT,
         )
     }
@@ -196,9 +194,7 @@ impl<'a> Newcomer<'a> {
             self.name
         );
         let effect = self.poll(description, &PROMOTE_LEARNER, &[&self.url_of(self.name).1]);
-        let undo = Undo::Impossible {
-            why: "only a removal takes its vote away".into(),
-        };
+        let undo = Undo::impossible("only a removal takes its vote away");
         let step = Step::observed(
             effect,
             self.check(&AdditionCheck::Voter, "a voter"),

@@ -131,9 +131,7 @@ fn transfer_leadership(
     let not_leader = WithId::new(&member.id, RemovalCheck::NotLeader)
         .of(from, format!("{from} is not the leader"));
     let effect = move_leader(request.workload, &request.own_server(pod)?, next)?;
-    let undo = Undo::NotNeeded {
-        why: "clients do not depend on the leader".to_owned(),
-    };
+    let undo = Undo::not_needed("clients do not depend on the leader");
     Some(request.when_safe(Step {
         when: When::UnlessApplied,
         ..Step::observed(effect, not_leader, undo, TIMEOUT)
@@ -154,9 +152,7 @@ fn remove_member(request: &RemovalRequest<'_>, member: &VotingMember) -> Option<
         format!("remove {name} from the cluster (member remove {id})"),
         operation,
     );
-    let undo = Undo::Impossible {
-        why: "it can rejoin only as a new, empty member".into(),
-    };
+    let undo = Undo::impossible("it can rejoin only as a new, empty member");
     Some(request.when_safe(Step::observed(effect, removed, undo, TIMEOUT)))
 }
 
@@ -175,9 +171,7 @@ fn remove_rejoined(request: &RemovalRequest<'_>, pod: &Pod, member: &VotingMembe
     let effect = request
         .any_remaining_server()?
         .poll(description, client::REMOVE_REJOINED.with(&[host]));
-    let undo = Undo::NotNeeded {
-        why: "it only repeats an earlier step".to_owned(),
-    };
+    let undo = Undo::not_needed("it only repeats an earlier step");
     Some(Step {
         when: When::UnlessApplied,
         ..Step::observed(effect, removed_check(pod, &member.id), undo, TIMEOUT)

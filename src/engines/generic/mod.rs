@@ -223,12 +223,10 @@ fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal 
                 Vec::new(),
             )
         }
-        None if request.remaining.is_empty() => Undo::Impossible {
-            why: "no member remains to add it again".into(),
-        },
-        None => Undo::NotNeeded {
-            why: "hook-undo-removal is not set".to_owned(),
-        },
+        None if request.remaining.is_empty() => {
+            Undo::impossible("no member remains to add it again")
+        }
+        None => Undo::not_needed("hook-undo-removal is not set"),
     };
     let drain = before.and_then(Result::ok).zip(own).map(|(argv, server)| {
         let description = format!(
@@ -248,9 +246,7 @@ fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal 
                 hooks::display(&argv)
             );
             let operation = hooks::HOOK.with(&[hooks::REMOVED, name]);
-            let undo = Undo::NotNeeded {
-                why: "waiting changes nothing".to_owned(),
-            };
+            let undo = Undo::not_needed("waiting changes nothing");
             step(request, server.poll(description, operation), undo)
         });
     Removal {

@@ -574,9 +574,7 @@ fn remove_rejoined_controller(admin: &ClusterAdmin<'_>, voter: &Voter<'_>) -> St
         "make sure that {} has not rejoined the controller quorum",
         admin.name
     );
-    let undo = Undo::NotNeeded {
-        why: "it only repeats an earlier step".to_owned(),
-    };
+    let undo = Undo::not_needed("it only repeats an earlier step");
     Step {
         when: When::UnlessApplied,
         ..remove_vote(admin, voter, description, undo)
@@ -607,9 +605,7 @@ fn unregister(admin: &ClusterAdmin<'_>) -> Step {
     let effect = admin
         .via
         .poll(description, admin.operation(&UNREGISTER, &[]));
-    let undo = Undo::NotNeeded {
-        why: "it registers itself when it starts".to_owned(),
-    };
+    let undo = Undo::not_needed("it registers itself when it starts");
     Step::idempotent(effect, undo, TIMEOUT)
 }
 

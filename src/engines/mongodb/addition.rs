@@ -47,9 +47,7 @@ pub(super) fn rebuild(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) 
     let restore = members
         .any(|member| is_own(&member.host) && has_lost_vote(member))
         .then(|| {
-            let undo = Undo::NotNeeded {
-                why: "it had that vote".to_owned(),
-            };
+            let undo = Undo::not_needed("it had that vote");
             Step::idempotent(
                 restore_vote(primary, request.name.as_str()),
                 undo,
@@ -118,9 +116,7 @@ pub(super) fn addition(answers: &ProbeAnswers<'_>, request: &AdditionRequest<'_>
     );
     let listed =
         WithId::new(&host, MemberState::Listed).of(name, format!("{name} is in the replica set"));
-    let undo = Undo::Impossible {
-        why: "only a removal takes its vote away".into(),
-    };
+    let undo = Undo::impossible("only a removal takes its vote away");
     addition
         .after
         .push(Step::observed(add, listed, undo, Timeout::seconds(180)));

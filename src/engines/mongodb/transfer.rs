@@ -79,9 +79,7 @@ pub(super) fn transfer(
         ),
         FREEZE.with(&hosts),
     );
-    let undo = Undo::NotNeeded {
-        why: "it expires after a minute".to_owned(),
-    };
+    let undo = Undo::not_needed("it expires after a minute");
 
     let stays_frozen = request.leader_stops && old.priority > new.priority;
     let preferred = members.iter().filter(|member| {

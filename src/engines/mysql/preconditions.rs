@@ -215,8 +215,6 @@ pub(super) fn flush(member: &MemberServer, server: &Server) -> Option<Step> {
         format!("flush the dirty pages of {}", member.pod.name),
         operations::FLUSH.with(&[]),
     );
-    let undo = Undo::NotNeeded {
-        why: "flushing changes no data".to_owned(),
-    };
+    let undo = Undo::not_needed("flushing changes no data");
     Some(Step::idempotent(effect, undo, FLUSH_TIMEOUT))
 }

@@ -70,9 +70,7 @@ fn reconnect(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Vec<St
                 format!("make {} reconnect to {}", pod.meta.name, request.name),
                 operations::RECONNECT.with(&[]),
             );
-            let undo = Undo::NotNeeded {
-                why: "the replica would reconnect by itself".to_owned(),
-            };
+            let undo = Undo::not_needed("the replica would reconnect by itself");
             steps.push(Step::idempotent(effect, undo, RECONNECT_TIMEOUT));
         }
     }

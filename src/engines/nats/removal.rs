@@ -156,9 +156,7 @@ fn step_down(admin: &ClusterAdmin<'_>) -> Step {
         admin.name
     );
     let effect = admin.via.poll(description, STEP_DOWN.with(&[]));
-    let undo = Undo::NotNeeded {
-        why: "clients do not depend on the meta leader".to_owned(),
-    };
+    let undo = Undo::not_needed("clients do not depend on the meta leader");
     Step {
         when: When::UnlessApplied,
         ..Step::observed(effect, not_leader, undo, META_GROUP_TIMEOUT)
@@ -171,9 +169,7 @@ fn drain(admin: &ClusterAdmin<'_>, own: &MemberServer, server: &str) -> Step {
         format!("move the streams of {} to other servers", admin.name),
         DRAIN.with(&[server]),
     );
-    let undo = Undo::NotNeeded {
-        why: "the streams keep their number of replicas".to_owned(),
-    };
+    let undo = Undo::not_needed("the streams keep their number of replicas");
     // The command ends once no stream is left. Waiting would not move one that is created then.
     Step {
         ensures: vec![Check::StillEmpty(Box::new(is_dispensable(admin)))],

@@ -149,9 +149,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     };
     let shrink = shrink(&admin, queues);
     if !cluster.is_running(node) {
-        let undo = Undo::Impossible {
-            why: text!("{} is not running", request.name),
-        };
+        let undo = Undo::impossible(text!("{} is not running", request.name));
         let stale_volume_reason = Some(
             "a node that was removed while it was down does not start with its old data".to_owned(),
         );
@@ -414,9 +412,7 @@ fn forget(admin: &ClusterAdmin<'_>) -> Step {
         admin.name
     );
     let effect = run(admin, &NODE, &["forget"], description);
-    let undo = Undo::NotNeeded {
-        why: "it can rejoin as a new node".to_owned(),
-    };
+    let undo = Undo::not_needed("it can rejoin as a new node");
     Step {
         when: When::UnlessApplied,
         ..Step::observed(effect, is_unlisted(admin), undo, TIMEOUT)

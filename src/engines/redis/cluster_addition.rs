@@ -34,9 +34,7 @@ pub(super) fn addition(probed_pods: &ProbedPods<'_>, request: &AdditionRequest<'
         ],
         ..Step::idempotent(
             via.poll(description, operation),
-            Undo::Impossible {
-                why: "`scale-down` removes the node again".into(),
-            },
+            Undo::impossible("`scale-down` removes the node again"),
             Timeout::seconds(60 * 60),
         )
     };

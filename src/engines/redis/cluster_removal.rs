@@ -75,9 +75,7 @@ pub(super) fn removal(
     objections.extend(check_min_masters(remaining.len()));
     objections.extend(check_memory(&removed, &remaining, &view));
     if let Some(step) = &mut remove {
-        step.undo = Undo::Impossible {
-            why: "its shard no longer exists".into(),
-        };
+        step.undo = Undo::impossible("its shard no longer exists");
     }
     let mut removal = Removal::in_one_step(remove, objections);
     let spread = spread_step(request, emptied, &remaining, &view);
@@ -116,9 +114,7 @@ fn spread_step(
     );
     let effect = server.poll(description, operations::SPREAD_SLOTS.with(&arguments));
     let is_empty = WithId::new(id, NodeState::Empty).of(name, format!("{name} has no slots"));
-    let undo = Undo::Impossible {
-        why: "`redis-cli --cluster rebalance` moves slots back".into(),
-    };
+    let undo = Undo::impossible("`redis-cli --cluster rebalance` moves slots back");
     Some(request.when_safe(Step {
         when: When::UnlessApplied,
         ..Step::observed(effect, is_empty, undo, SPREAD_TIMEOUT)

@@ -12,26 +12,6 @@ use crate::model::Request;
 use crate::model::{Call, Code, Command, Finding, Known, Pod, Severity, Variant, Workload};
 use crate::phrase::{count, few};
 
-fn pod_finding(
-    severity: Severity,
-    code: Code,
-    probed: &ProbedPod<'_>,
-    predicate: &str,
-    why: &str,
-) -> Finding {
-    Finding::new(severity, code, probed.pod, predicate).why(why)
-}
-
-fn workload_finding(
-    severity: Severity,
-    code: Code,
-    workload: &Workload,
-    predicate: &str,
-    why: &str,
-) -> Finding {
-    Finding::new(severity, code, workload.database_subject(), predicate).why(why)
-}
-
 /// Returns the findings about a master and its replicas.
 pub(super) fn replication_findings(
     workload: &Workload,
@@ -117,13 +97,13 @@ fn persistence_off(probed: &ProbedPod<'_>, server: &Server) -> Option<Finding> {
             "it starts empty after every container restart, and its replicas then delete their \
              data, too"
         };
-        pod_finding(
+        Finding::new(
             Severity::Warning,
             Code::PersistenceOff,
-            probed,
+            probed.pod,
             "does not persist data (save \"\", appendonly no)",
-            why,
         )
+        .why(why)
     })
 }
 
@@ -131,13 +111,15 @@ fn persistence_off(probed: &ProbedPod<'_>, server: &Server) -> Option<Finding> {
 fn min_replicas_unmet(probed: &ProbedPod<'_>, server: &Server) -> Option<Finding> {
     if server.is_paused {
         let why = "a switchover has paused them: `resume` or `undo` ends it";
-        return Some(pod_finding(
-            Severity::Critical,
-            Code::MinReplicasUnmet,
-            probed,
-            "blocks all writes (CLIENT PAUSE)",
-            why,
-        ));
+        return Some(
+            Finding::new(
+                Severity::Critical,
+                Code::MinReplicasUnmet,
+                probed.pod,
+                "blocks all writes (CLIENT PAUSE)",
+            )
+            .why(why),
+        );
     }
     let required = server
         .min_replicas
@@ -151,26 +133,28 @@ fn min_replicas_unmet(probed: &ProbedPod<'_>, server: &Server) -> Option<Finding
     } else {
         "all writes are refused (NOREPLICAS) until enough replicas respond in time"
     };
-    Some(pod_finding(
-        Severity::Critical,
-        Code::MinReplicasUnmet,
-        probed,
-        &predicate,
-        why,
-    ))
+    Some(
+        Finding::new(
+            Severity::Critical,
+            Code::MinReplicasUnmet,
+            probed.pod,
+            predicate,
+        )
+        .why(why),
+    )
 }
 
 fn persistence_failed(probed: &ProbedPod<'_>, server: &Server) -> Option<Finding> {
     let operation = server.failed_to_write?;
     let why = "the data on disk is outdated; by default, writes fail (MISCONF)";
     Some(
-        pod_finding(
+        Finding::new(
             Severity::Critical,
             Code::PersistenceFails,
-            probed,
+            probed.pod,
             "could not write to disk",
-            why,
         )
+        .why(why)
         .variant((operation != "BGSAVE").then_some(Variant::AppendOnly))
         .evidence(format!("{operation} failed")),
     )
@@ -219,13 +203,13 @@ fn sentinel_findings(workload: &Workload, probed_pods: &ProbedPods<'_>) -> Vec<F
             let why =
                 "a proxy in the pod hides their addresses, so the sentinels cannot promote them";
             let predicate = format!("has sentinels that list replicas at {}", identifier(host));
-            let finding = workload_finding(
+            let finding = Finding::new(
                 Severity::Warning,
                 Code::AddressesChanged,
-                workload,
+                workload.database_subject(),
                 &predicate,
-                why,
-            );
+            )
+            .why(why);
             found.push(finding.option(
                 "set `replica-announce-ip` in each pod, then run `SENTINEL RESET`",
                 None,
@@ -240,38 +224,42 @@ fn sentinel_findings(workload: &Workload, probed_pods: &ProbedPods<'_>) -> Vec<F
                 "the master is {}: clients that use this sentinel connect to the wrong server",
                 master.name()
             );
-            found.push(pod_finding(
-                Severity::Warning,
-                Code::SentinelWrongMaster,
-                probed,
-                &predicate,
-                &why,
-            ));
+            found.push(
+                Finding::new(
+                    Severity::Warning,
+                    Code::SentinelWrongMaster,
+                    probed.pod,
+                    predicate,
+                )
+                .why(&why),
+            );
         } else if !one.master.is_up {
             let predicate = format!(
                 "has a sentinel that reports {} as down, although it responds",
                 master.name()
             );
             let why = "it votes for a failover now, and may be unable to complete one";
-            found.push(pod_finding(
-                Severity::Warning,
-                Code::SentinelDisconnected,
-                probed,
-                &predicate,
-                why,
-            ));
+            found.push(
+                Finding::new(
+                    Severity::Warning,
+                    Code::SentinelDisconnected,
+                    probed.pod,
+                    predicate,
+                )
+                .why(why),
+            );
         }
     }
     found.extend(blocked.map(|blocked| {
         let predicate = "has sentinels that cannot run a failover";
         let why = "if the master fails, writes stop until a replica is promoted manually";
-        workload_finding(
+        Finding::new(
             Severity::Warning,
             Code::SentinelQuorum,
-            workload,
+            workload.database_subject(),
             predicate,
-            why,
         )
+        .why(why)
         .evidence(blocked)
     }));
     let is_stale =
@@ -293,13 +281,13 @@ fn sentinel_findings(workload: &Workload, probed_pods: &ProbedPods<'_>) -> Vec<F
             to: Some(master.pod.name()),
         };
         found.push(
-            workload_finding(
+            Finding::new(
                 Severity::Warning,
                 Code::SentinelStale,
-                workload,
+                workload.database_subject(),
                 predicate,
-                why,
             )
+            .why(why)
             .next(Command::plugin(&workload.meta.namespace, repair)),
         );
     }
@@ -342,13 +330,13 @@ fn stale_masters(probed_pods: &ProbedPods<'_>) -> Vec<Finding> {
                 "the sentinels will make {} a replica, which deletes its data",
                 stale.name()
             );
-            return pod_finding(
+            return Finding::new(
                 Severity::Critical,
                 Code::PrimaryBehind,
-                elected,
+                elected.pod,
                 predicate,
-                &why,
             )
+            .why(&why)
             .evidence(evidence)
             .option(action, None);
         }
@@ -357,21 +345,16 @@ fn stale_masters(probed_pods: &ProbedPods<'_>) -> Vec<Finding> {
             "{} of {total} sentinels report {name} as the master",
             votes(elected)
         );
-        pod_finding(
-            Severity::Critical,
-            Code::StalePrimary,
-            stale,
-            predicate,
-            "its writes are not replicated, and its clients read old data",
-        )
-        .evidence(evidence)
-        .option(
-            format!(
-                "save the keys that you need from it, then make it a replica of {name} \
+        Finding::new(Severity::Critical, Code::StalePrimary, stale.pod, predicate)
+            .why("its writes are not replicated, and its clients read old data")
+            .evidence(evidence)
+            .option(
+                format!(
+                    "save the keys that you need from it, then make it a replica of {name} \
                  (`REPLICAOF`), which deletes its data"
-            ),
-            None,
-        )
+                ),
+                None,
+            )
     };
     masters()
         .filter(|master| master.name() != elected.name())
@@ -416,13 +399,13 @@ fn failed_master_without_persistence(
         let predicate = "loses its data when the master starts again";
         let evidence = format!("{} without persistence", count(keys, "key"));
         let why = "the master starts empty, and its replicas then delete their data, too";
-        workload_finding(
+        Finding::new(
             Severity::Critical,
             Code::PrimaryRestartsEmpty,
-            workload,
+            workload.database_subject(),
             predicate,
-            why,
         )
+        .why(why)
         .evidence(evidence)
     })
 }
@@ -458,13 +441,13 @@ fn empty_master(probed_pods: &ProbedPods<'_>) -> Option<Finding> {
         probed.name()
     );
     Some(
-        pod_finding(
+        Finding::new(
             Severity::Critical,
             Code::PrimaryBehind,
-            probed,
+            probed.pod,
             predicate,
-            why,
         )
+        .why(why)
         .evidence(evidence)
         .option(action, None),
     )
@@ -508,13 +491,13 @@ fn changed_addresses(
     let predicate = format!("lists {} at an old address", count(moved.len(), "node"));
     let evidence = format!("{} at {}, not {ip}", first.name(), identifier(&old.host));
     let why = "the nodes cannot find each other, because their pods got new IP addresses";
-    let finding = workload_finding(
+    let finding = Finding::new(
         Severity::Warning,
         Code::AddressesChanged,
-        workload,
+        workload.database_subject(),
         &predicate,
-        why,
     )
+    .why(why)
     .evidence(evidence);
     Some(
         finding
@@ -544,13 +527,15 @@ fn unserved_slots(workload: &Workload, view: &ClusterView<'_>) -> Option<Finding
     } else {
         format!("is down according to {} (cluster_state fail)", few(&down))
     };
-    Some(workload_finding(
-        Severity::Critical,
-        Code::SlotsUnserved,
-        workload,
-        &predicate,
-        why,
-    ))
+    Some(
+        Finding::new(
+            Severity::Critical,
+            Code::SlotsUnserved,
+            workload.database_subject(),
+            &predicate,
+        )
+        .why(why),
+    )
 }
 
 /// Nodes of this StatefulSet that others mark as failing. Failing nodes without a pod are reported
@@ -565,13 +550,13 @@ fn failing_nodes(view: &ClusterView<'_>) -> Vec<Finding> {
     let to_finding = |(probed, by): (&ProbedPod<'_>, String)| {
         let why = "a master is replaced only when a majority marks it as failing; a failing \
                    replica cannot take over";
-        pod_finding(
+        Finding::new(
             Severity::Warning,
             Code::MemberDown,
-            probed,
-            &format!("is marked as failing by {by}"),
-            why,
+            probed.pod,
+            format!("is marked as failing by {by}"),
         )
+        .why(why)
     };
     reports.map(to_finding).collect()
 }
@@ -631,13 +616,13 @@ fn outside_cluster(probed: &ProbedPod<'_>, view: &ClusterView<'_>) -> Option<Fin
         )
     };
     Some(
-        pod_finding(
+        Finding::new(
             Severity::Warning,
             Code::MemberNotServing,
-            probed,
+            probed.pod,
             predicate,
-            why,
         )
+        .why(why)
         .optional_evidence(evidence),
     )
 }
@@ -661,11 +646,5 @@ fn membership_changing(probed: &ProbedPod<'_>) -> Option<Finding> {
     };
     let why = "nodes must not be added or removed meanwhile; `redis-cli --cluster fix` completes \
                an interrupted migration";
-    Some(pod_finding(
-        Severity::Note,
-        Code::MembersChanging,
-        probed,
-        &predicate,
-        why,
-    ))
+    Some(Finding::new(Severity::Note, Code::MembersChanging, probed.pod, predicate).why(why))
 }

@@ -125,9 +125,7 @@ pub(super) fn forget(probed_pods: &ProbedPods<'_>, former: Former<'_>) -> Vec<St
             operation,
             description: format!("make {who} forget {what} (SENTINEL RESET {name})"),
         };
-        let undo = Undo::NotNeeded {
-            why: "sentinels find the members by themselves".to_owned(),
-        };
+        let undo = Undo::not_needed("sentinels find the members by themselves");
         let mut step = Step {
             when: When::UnlessApplied,
             requires: vec![is_complete],

@@ -1,5 +1,7 @@
 //! Blockers for stopping a server: replicas that writes require, slots, the last replica.
 
+use itertools::Itertools;
+
 use super::cluster::{ClusterView, slots};
 use super::sentinel::MonitoredMaster;
 use super::server::Server;
@@ -8,18 +10,15 @@ use crate::engine_api::voting_group::is_majority;
 use crate::model::{Known, Objection, Rule};
 use crate::phrase::few;
 
+/// The server of the master, unless there are several.
+pub(super) fn only_master<'p>(probed_pods: &'p ProbedPods<'_>) -> Option<&'p Server> {
+    let masters = probed_pods.iter().filter(|probed| probed.is_master());
+    masters.exactly_one().ok()?.server()
+}
+
 /// Returns the blockers for stopping a replica: the master may refuse writes without it.
 pub(super) fn replica_blockers(probed_pods: &ProbedPods<'_>) -> Vec<Objection> {
-    let masters: Vec<&ProbedPod<'_>> = probed_pods
-        .iter()
-        .filter(|probed| probed.is_master())
-        .collect();
-    let [
-        ProbedPod {
-            server: Ok(master), ..
-        },
-    ] = masters.as_slice()
-    else {
+    let Some(master) = only_master(probed_pods) else {
         return Vec::new();
     };
     let replicas = probed_pods.iter().filter(|probed| {

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::former_pods::{Former, forget};
 use super::objections::min_replicas_violation;
+use super::objections::only_master;
 use super::promotion::is_on_pvc;
 use super::sentinel::{Address, MonitoredMaster};
 use super::topology::{ProbedPod, ProbedPods, is_cluster, read_pods};
@@ -124,18 +125,7 @@ fn check_min_replicas(
     probed_pods: &ProbedPods<'_>,
     removed_pods: &[&ProbedPod<'_>],
 ) -> Option<Objection> {
-    let masters: Vec<&ProbedPod<'_>> = probed_pods
-        .iter()
-        .filter(|probed| probed.is_master())
-        .collect();
-    let [
-        ProbedPod {
-            server: Ok(master), ..
-        },
-    ] = masters.as_slice()
-    else {
-        return None;
-    };
+    let master = only_master(probed_pods)?;
     let rule = "the master must keep enough replicas to accept writes";
     Some(match min_replicas_violation(master, removed_pods)? {
         Known::Value(why) => Rule::MinReplicas

@@ -6,7 +6,7 @@ use super::info::parts;
 use super::probe;
 use super::topology::{ProbedPod, ProbedPods};
 use crate::engine_api::answer::{self, identifier, quoted};
-use crate::model::{Known, Part, PartCopy, Pod, ProbeOutput};
+use crate::model::{Known, Objection, Part, PartCopy, Pod, ProbeOutput, Rule};
 
 /// A sentinel sends `INFO` to its master every 10 s.
 const MAX_INFO_AGE_MS: u64 = 12_000;
@@ -144,6 +144,14 @@ fn monitored(parts: &BTreeMap<&str, &str>, at: &str) -> Result<Vec<MonitoredMast
 }
 
 impl MonitoredMaster {
+    /// Refuses if the `sentinel` that reports this is running a failover.
+    pub(super) fn check_no_failover(&self, sentinel: &str) -> Option<Objection> {
+        let reason = format!("{sentinel} is already running a failover of {}", self.name);
+        let objection = Rule::Manager.transient(reason);
+        self.failover_in_progress
+            .then(|| objection.requirement("only one failover can run at a time"))
+    }
+
     /// The replicas and sentinels that it considers down, and that belong to no pod: a new pod has
     /// another address.
     pub(super) fn stale_entries(&self, probed_pods: &ProbedPods<'_>) -> usize {

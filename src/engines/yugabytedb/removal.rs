@@ -189,9 +189,7 @@ fn drain(admin: &ClusterAdmin<'_>) -> Step {
 /// no tablets.
 fn clear_blacklist(admin: &ClusterAdmin<'_>) -> Step {
     let (unlist, is_unlisted) = unlist(admin);
-    let undo = Undo::NotNeeded {
-        why: "it is only needed for the removal".to_owned(),
-    };
+    let undo = Undo::not_needed("it is only needed for the removal");
     Step {
         requires: vec![admin.check(ServerState::Dead, "is dead according to the masters")],
         ..Step::observed(unlist, is_unlisted, undo, SETTING_TIMEOUT)

@@ -125,9 +125,8 @@ fn remove_server(admin: &ClusterAdmin<'_>, address: Option<&str>) -> Step {
                 ),
             )
         });
-    let undo = reversal.unwrap_or_else(|| Undo::Impossible {
-        why: "its address for the other servers is unknown".into(),
-    });
+    let undo = reversal
+        .unwrap_or_else(|| Undo::impossible("its address for the other servers is unknown"));
     let remove = admin.via.poll(
         format!("remove {name} from the ensemble (reconfig -remove {id})"),
         REMOVE_SERVER.with(&[id]),

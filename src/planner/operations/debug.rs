@@ -71,13 +71,12 @@ pub fn plan(
     if request.copy.is_some() {
         objections.extend(check_copy(situation, member));
     }
-    let accepted = request
-        .overrides
-        .accept(objections)
-        .map_err(|objections| Refusal {
-            operation: format!("{}, debug {member}", situation.display()),
+    let accepted = request.overrides.accept(objections).map_err(|objections| {
+        Refusal::new(
+            format!("{}, debug {member}", situation.display()),
             objections,
-        })?;
+        )
+    })?;
 
     let target = DebugTarget {
         member: member.clone(),
@@ -135,9 +134,7 @@ pub fn plan(
         by(target.effect(DebugStage::Restore))
     } else {
         plan.summary = Summary::of_data("only what you do in the shell changes it");
-        Undo::Impossible {
-            why: "without --copy, your changes to the files are final".into(),
-        }
+        Undo::impossible("without --copy, your changes to the files are final")
     };
     plan.summary.clients = outage(situation, member, "the shell has ended");
 
@@ -207,9 +204,7 @@ pub fn restore(
     } else {
         hold_and_stop(situation, &downtime, member, Phase::default())
     };
-    let undo = Undo::Impossible {
-        why: "the files are overwritten".into(),
-    };
+    let undo = Undo::impossible("the files are overwritten");
     let overwrite = while_down(member, target.effect(DebugStage::Restore), undo);
     work.while_down = vec![Phase::of([overwrite]), release(member)];
     work.start = Some(start(situation, member));

@@ -152,13 +152,9 @@ pub fn resize_containers(
         ),
     ));
 
-    let accepted = request
-        .overrides
-        .accept(found)
-        .map_err(|objections| Refusal {
-            operation: format!("{}, resize", situation.display()),
-            objections,
-        })?;
+    let accepted = request.overrides.accept(found).map_err(|objections| {
+        Refusal::new(format!("{}, resize", situation.display()), objections)
+    })?;
     let previous = |old: &Resources| {
         let mut old = old.clone();
         old.requests

@@ -16,9 +16,7 @@ pub(crate) fn why_primary_stays(
     overrides: &Overrides,
 ) -> Option<String> {
     let has_others = situation
-        .database
-        .rows
-        .iter()
+        .rows()
         .any(|row| row.wanted && row.pod != *primary);
     // Another manager may promote a member while the primary is down.
     if !situation.topology.has_manual_roles() || !has_others || situation.other_manager().is_some()
@@ -50,9 +48,7 @@ pub(crate) fn check_other_primary(
     let set = situation.set_of(primary.as_str());
     if is_first_ordinal(situation, primary) {
         let members = situation
-            .database
-            .rows
-            .iter()
+            .rows()
             .filter(|row| row.wanted)
             .map(|row| &row.pod);
         let changes_role =

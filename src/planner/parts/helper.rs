@@ -12,9 +12,7 @@ const STOP_TIMEOUT: Timeout = Timeout::seconds(120);
 /// Asks the engine how a member gets its data onto empty volumes.
 pub(crate) fn plan_fill(situation: &Situation<'_>, name: &PodName, is_absent: bool) -> Rebuild {
     let servers: Vec<_> = situation
-        .database
-        .rows
-        .iter()
+        .rows()
         .filter_map(|row| member_server(situation, &row.pod).ok())
         .collect();
     let request = RebuildRequest {
@@ -96,9 +94,7 @@ pub(crate) fn delete_placeholder_step(member: &PodName) -> Step {
 
 fn deletion(helper: String, member: &PodName) -> Step {
     let ensures = vec![Check::Helper(helper.clone(), HelperIs::Deleted)];
-    let undo = Undo::NotNeeded {
-        why: "the helper pod is no longer needed".to_owned(),
-    };
+    let undo = Undo::not_needed("the helper pod is no longer needed");
     let effect = Effect::DeleteHelperPod {
         helper,
         member: member.clone(),

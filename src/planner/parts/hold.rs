@@ -32,9 +32,7 @@ pub(crate) fn unless_failing(member: &PodName, mut checks: Vec<Check>) -> Vec<Ch
 
 /// Lets a member start, and does not wait for it.
 pub(crate) fn release(member: &PodName) -> Step {
-    let undo = Undo::NotNeeded {
-        why: "a hold is temporary".to_owned(),
-    };
+    let undo = Undo::not_needed("a hold is temporary");
     Step::idempotent(
         Effect::Release {
             member: member.clone(),

@@ -42,9 +42,7 @@ pub(crate) fn replicas_of<'s>(
     primary: &'s Row,
 ) -> impl Iterator<Item = &'s Row> {
     let others = situation
-        .database
-        .rows
-        .iter()
+        .rows()
         .filter(|row| row.wanted && row.pod != primary.pod);
     others.filter(|row| {
         (primary.role == Known::Value(Role::Primary)

@@ -163,7 +163,7 @@ fn has_no_member_as_source(situation: &Situation<'_>, replica: &Member) -> bool 
     let Some(source) = &replica.source else {
         return false;
     };
-    situation.database.rows.iter().all(|row| {
+    situation.rows().all(|row| {
         let is_other_host = situation
             .pod(&row.pod)
             .is_some_and(|pod| !pod.is_host(source));
@@ -230,9 +230,7 @@ fn has_caught_up(replica: &Member, max_lag_bytes: u64) -> Verdict {
 /// Why a member is not yet in its cluster with all its data; `None` if all are.
 pub fn out_of_sync(situation: &Situation<'_>) -> Option<String> {
     let members = situation
-        .database
-        .rows
-        .iter()
+        .rows()
         .filter(|row| row.wanted && !situation.is_primary(&row.pod));
     let mut objections = members.filter_map(|row| has_rejoined(situation, &row.pod).objection());
     objections

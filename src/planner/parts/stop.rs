@@ -231,7 +231,7 @@ fn has_one_replica(situation: &Situation<'_>, stopped: &PodName) -> bool {
     if let Some(replicas) = replicas_of_shard(situation, stopped) {
         return replicas.copies.len() == 1;
     }
-    let wanted = situation.database.rows.iter().filter(|row| row.wanted);
+    let wanted = situation.rows().filter(|row| row.wanted);
     let counts = |row: &&Row| row.pod == *stopped || !situation.topology.is_delayed(&row.pod);
     wanted.filter(counts).count() == 2
 }

@@ -64,10 +64,7 @@ pub fn require_verified_engine(mut plan: Plan, unverified: bool) -> Result<Plan,
         "statefulset/{} in {}, {goal}",
         workload.name, workload.namespace
     );
-    Err(Refusal {
-        operation,
-        objections: vec![unverified_objection(engine)],
-    })
+    Err(Refusal::new(operation, vec![unverified_objection(engine)]))
 }
 
 impl Refusal {

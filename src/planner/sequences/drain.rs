@@ -56,10 +56,10 @@ pub fn next(situation: &Situation<'_>, request: &Drain, stage: Stage) -> Decisio
         }
         // An old primary is ready only a moment after its switchover.
         Stage::Switchovers | Stage::Evictions => {
-            let refusal = Refusal {
-                operation: format!("{}, {}", situation.display(), member.member),
-                objections: member.objections,
-            };
+            let refusal = Refusal::new(
+                format!("{}, {}", situation.display(), member.member),
+                member.objections,
+            );
             Decision::Wait(refusal, SETTLE_TIME)
         }
     }

@@ -105,14 +105,9 @@ impl Block<'_> {
         } else {
             cause.message.to_string()
         };
-        Paragraph {
-            prefix: &prefix,
-            prefix_style,
-            body: &message,
-            body_style: PLAIN,
-            indent,
-        }
-        .write(self.out, self.screen);
+        Paragraph::new(&message, indent)
+            .after(&prefix, prefix_style)
+            .write(self.out, self.screen);
         if is_brief {
             return;
         }
@@ -185,14 +180,10 @@ impl Block<'_> {
         if !body.is_empty() {
             let prefix = " ".repeat(self.indent) + label;
             let indent = self.indent + label.len().min(2);
-            Paragraph {
-                prefix: &prefix,
-                prefix_style: body_style,
-                body,
-                body_style,
-                indent,
-            }
-            .write(self.out, self.screen);
+            Paragraph::new(body, indent)
+                .after(&prefix, body_style)
+                .styled(body_style)
+                .write(self.out, self.screen);
         }
     }
 }

@@ -30,14 +30,10 @@ pub(super) fn write_headline(
         .as_ref()
         .map_or_else(|| state.clone(), |verdict| format!("{state}; {verdict}"));
     let mut write = |prefix, body: &str| {
-        Paragraph {
-            prefix,
-            prefix_style: PLAIN,
-            body,
-            body_style: HEADLINE,
-            indent: 2,
-        }
-        .write(out, screen);
+        Paragraph::new(body, 2)
+            .after(prefix, PLAIN)
+            .styled(HEADLINE)
+            .write(out, screen);
     };
     // A healthy database has two statements, which are read more easily on a line each.
     match verdict
@@ -126,14 +122,9 @@ pub(super) fn write_details(
     );
     for (label, body) in lines.iter().filter(|(_, body)| !body.is_empty()) {
         let prefix = format!("{:INDENT$}", format!("  {label}"));
-        Paragraph {
-            prefix: &prefix,
-            prefix_style: DIM,
-            body,
-            body_style: PLAIN,
-            indent: INDENT,
-        }
-        .write(out, screen);
+        Paragraph::new(body, INDENT)
+            .after(&prefix, DIM)
+            .write(out, screen);
     }
 }
 

@@ -115,14 +115,10 @@ fn draw(report: &Report, sets: &[Report], omit: Omit, layout: Layout, screen: &S
     head::write_details(&mut out, report, sets, omit, layout, screen);
     if omit > Omit::Nothing {
         let body = "shortened to fit; -o wide shows everything";
-        Paragraph {
-            prefix: "  ",
-            prefix_style: DIM,
-            body,
-            body_style: DIM,
-            indent: 2,
-        }
-        .write(&mut out, screen);
+        Paragraph::new(body, 2)
+            .after("  ", DIM)
+            .styled(DIM)
+            .write(&mut out, screen);
     }
     if !report.rows.is_empty() {
         out.push('\n');

@@ -4,7 +4,7 @@ use crate::analyze::facts::{PodState, Row, Safe};
 use crate::analyze::report::Report;
 use crate::model::{Command, Subject};
 use crate::view::paragraph::{self, Paragraph};
-use crate::view::style::{DIM, PLAIN};
+use crate::view::style::DIM;
 use crate::view::{Layout, Screen, Width, text};
 
 /// The notes of one table.
@@ -95,14 +95,9 @@ impl<'a> Notes<'a> {
         for (at, note) in self.notes.iter().enumerate() {
             let prefix = format!("({}) ", at + 1);
             let indent = text::width(&prefix);
-            Paragraph {
-                prefix: &prefix,
-                prefix_style: DIM,
-                body: note.why,
-                body_style: PLAIN,
-                indent,
-            }
-            .write(out, screen);
+            Paragraph::new(note.why, indent)
+                .after(&prefix, DIM)
+                .write(out, screen);
             // Below a healthy database, a command reads as advice.
             if let Some(next) = note.next.filter(|_| layout.width == Width::Wide) {
                 paragraph::command(out, indent, &next.line().render(&screen.flags), screen);

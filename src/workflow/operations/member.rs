@@ -65,10 +65,10 @@ impl Member<'_> {
             objection = self.check_fit(&situation, relocation).await;
         }
         match objection {
-            Some(objection) => Err(self.runner.refusal_failure(&Refusal {
-                operation: format!("{}, migrate {}", situation.display(), self.pod),
-                objections: vec![objection],
-            })),
+            Some(objection) => Err(self.runner.refusal_failure(&Refusal::new(
+                format!("{}, migrate {}", situation.display(), self.pod),
+                vec![objection],
+            ))),
             None => Ok(plan),
         }
     }

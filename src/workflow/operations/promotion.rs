@@ -1,4 +1,4 @@
-//! The plan that promotes one candidate, for `promote` and for the switchover inside other commands.
+//! The plan that promotes one candidate, for `promote` and for a switchover inside other commands.
 
 use crate::collect;
 use crate::execute::effects::network_policies;

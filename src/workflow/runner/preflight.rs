@@ -65,10 +65,7 @@ impl Runner<'_> {
                 None => plan.goal.to_string(),
             };
             let operation = format!("statefulset/{}, {goal}", plan.workload.name);
-            self.refusal_failure(&Refusal {
-                operation,
-                objections,
-            })
+            self.refusal_failure(&Refusal::new(operation, objections))
         })?;
 
         // A real run creates its journal before any change, and so needs no dry run of that.

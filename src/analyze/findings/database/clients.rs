@@ -439,11 +439,7 @@ impl Server<'_> {
             return None;
         }
         let left = FINAL_TRANSACTION_AGE.saturating_sub(age);
-        let severity = if left == 0 {
-            Severity::Critical
-        } else {
-            Severity::Warning
-        };
+        let severity = Severity::critical_if(left == 0);
         let predicate = format!("has {left} transaction IDs left");
         let mut finding = Finding::new(severity, Code::WraparoundNear, self.pod, predicate)
             .why("without any, writes are refused to prevent a wraparound");

@@ -24,11 +24,8 @@ fn check_limit(member: &Member) -> Option<Finding> {
         return None;
     }
 
-    let severity = if used >= limit && member.role == Known::Value(Role::Primary) {
-        Severity::Critical
-    } else {
-        Severity::Warning
-    };
+    let severity =
+        Severity::critical_if(used >= limit && member.role == Known::Value(Role::Primary));
     let predicate = format!("uses {used} of {limit} connections ({setting})");
     let finding = Finding::new(severity, Code::ConnectionsExhausted, &member.pod, predicate);
     Some(finding.why("at the limit, new clients are rejected"))

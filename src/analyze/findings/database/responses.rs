@@ -66,11 +66,7 @@ pub(crate) fn find_idle(
     findings: &mut Vec<Finding>,
 ) {
     let is_idle = |member: &&Member| member.role == Known::Value(Role::Detached);
-    let severity = if topology.members.iter().all(|one| is_idle(&one)) {
-        Severity::Critical
-    } else {
-        Severity::Warning
-    };
+    let severity = Severity::critical_if(topology.members.iter().all(|one| is_idle(&one)));
     for member in topology
         .members
         .iter()

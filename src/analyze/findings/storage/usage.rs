@@ -66,11 +66,7 @@ fn check_usage(
     {
         return None;
     }
-    let severity = if bytes.max(inodes) >= CRITICAL_PERCENT {
-        Severity::Critical
-    } else {
-        Severity::Warning
-    };
+    let severity = Severity::critical_if(bytes.max(inodes) >= CRITICAL_PERCENT);
     let measured = if bytes >= FULL_PERCENT || inodes < FULL_PERCENT {
         let until = usage
             .seconds_until_full

@@ -174,11 +174,7 @@ fn missing_pod_finding(
     lower: Option<&OrdinalContext<'_>>,
     none_exists: bool,
 ) -> Finding {
-    let severity = if none_exists {
-        Severity::Critical
-    } else {
-        Severity::Warning
-    };
+    let severity = Severity::critical_if(none_exists);
     let terminating = ordinal
         .claims
         .iter()

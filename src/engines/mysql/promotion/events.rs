@@ -40,9 +40,7 @@ pub(super) fn carry<Details>(switchover: &Switchover<'_>, promotion: &mut Promot
         ),
         operation("take-over", primary),
     );
-    let undo = Undo::NotNeeded {
-        why: "events run on the current primary".to_owned(),
-    };
+    let undo = Undo::not_needed("events run on the current primary");
     promotion
         .after
         .push(Step::idempotent(effect, undo, COMMAND_TIMEOUT));

@@ -424,9 +424,7 @@ fn wait_for_end(primary: &MemberServer, replica: &MemberServer, server: &Server)
     };
     Step::idempotent(
         effect,
-        Undo::NotNeeded {
-            why: "waiting changes nothing".to_owned(),
-        },
+        Undo::not_needed("waiting changes nothing"),
         COMMAND_TIMEOUT,
     )
 }
@@ -485,9 +483,7 @@ fn takeover(request: &PromotionRequest<'_>) -> Takeover {
         format!("make sure that {} accepts writes", primary.pod.name),
         operations::TAKE_OVER.with(&[]),
     );
-    let undo = Undo::NotNeeded {
-        why: "it is the primary".to_owned(),
-    };
+    let undo = Undo::not_needed("it is the primary");
     Takeover {
         is_unpromoted: Some(
             PromotionCheck::HasSource.of(candidate, format!("{candidate} is a replica")),
@@ -510,9 +506,7 @@ fn follows(member: &MemberServer, primary: &MemberServer) -> Check {
 }
 
 fn attaching(effect: Effect, member: &MemberServer, primary: &MemberServer) -> Step {
-    let undo = Undo::NotNeeded {
-        why: "replicas always replicate from the current primary".to_owned(),
-    };
+    let undo = Undo::not_needed("replicas always replicate from the current primary");
     Step {
         ensures: vec![follows(member, primary)],
         ..Step::idempotent(effect, undo, REPLICATION_TIMEOUT)

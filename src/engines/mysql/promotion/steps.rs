@@ -96,13 +96,9 @@ pub(super) fn test_connection(switchover: &Switchover<'_>) -> Step {
         ),
     };
 
-    step(
+    Step::idempotent(
         effect,
-        AppliedWhen::Idempotent,
-        Vec::new(),
-        Undo::NotNeeded {
-            why: "it only tests the connection".to_owned(),
-        },
+        Undo::not_needed("it only tests the connection"),
         COMMAND_TIMEOUT,
     )
 }
@@ -138,13 +134,9 @@ pub(super) fn catch_up(switchover: &Switchover<'_>) -> Step {
         ),
     };
 
-    step(
+    Step::idempotent(
         effect,
-        AppliedWhen::Idempotent,
-        Vec::new(),
-        Undo::NotNeeded {
-            why: "waiting changes nothing".to_owned(),
-        },
+        Undo::not_needed("waiting changes nothing"),
         COMMAND_TIMEOUT,
     )
 }
@@ -298,16 +290,8 @@ pub(super) fn unfence(primary: &MemberServer) -> Step {
         format!("make new transactions on {} writable", name(primary)),
         operations::UNFENCE.with(&[]),
     );
-    let undo = Undo::NotNeeded {
-        why: "it is the primary".to_owned(),
-    };
-    step(
-        effect,
-        AppliedWhen::Idempotent,
-        Vec::new(),
-        undo,
-        COMMAND_TIMEOUT,
-    )
+    let undo = Undo::not_needed("it is the primary");
+    Step::idempotent(effect, undo, COMMAND_TIMEOUT)
 }
 
 pub(super) fn disconnect_clients(member: &MemberServer) -> Step {
@@ -327,9 +311,7 @@ pub(in crate::engines::mysql) fn replicate_from(
         member.command(description, operations::CHANGE_SOURCE.with(&[host, port])),
         AppliedWhen::Idempotent,
         vec![replicates_from(member, to)],
-        Undo::NotNeeded {
-            why: "replicas always replicate from the current primary".to_owned(),
-        },
+        Undo::not_needed("replicas always replicate from the current primary"),
         REPLICATION_TIMEOUT,
     )
 }
@@ -449,27 +431,13 @@ pub(in crate::engines::mysql) fn save_credentials(
         ),
     };
     let undo = Undo::by(delete_saved_effect(to), AppliedWhen::Idempotent, Vec::new());
-    step(
-        effect,
-        AppliedWhen::Idempotent,
-        Vec::new(),
-        undo,
-        COMMAND_TIMEOUT,
-    )
+    Step::idempotent(effect, undo, COMMAND_TIMEOUT)
 }
 
 /// Deletes the saved replication credentials after the failed primary has rejoined.
 pub(in crate::engines::mysql) fn delete_saved_credentials(to: &MemberServer) -> Step {
-    let undo = Undo::NotNeeded {
-        why: "the credentials are no longer needed".to_owned(),
-    };
-    step(
-        delete_saved_effect(to),
-        AppliedWhen::Idempotent,
-        Vec::new(),
-        undo,
-        COMMAND_TIMEOUT,
-    )
+    let undo = Undo::not_needed("the credentials are no longer needed");
+    Step::idempotent(delete_saved_effect(to), undo, COMMAND_TIMEOUT)
 }
 
 fn delete_saved_effect(to: &MemberServer) -> Effect {
@@ -522,9 +490,7 @@ pub(in crate::engines::mysql) fn attach_new_pod(
         ),
         operation: operations::DEMOTE.with(&demote_args(host, port, &flags)),
     };
-    let undo = Undo::NotNeeded {
-        why: "replicas always replicate from the current primary".to_owned(),
-    };
+    let undo = Undo::not_needed("replicas always replicate from the current primary");
     Step::observed(effect, replicates, undo, REPLICATION_TIMEOUT)
 }
 

@@ -40,17 +40,11 @@ pub(super) fn test_api_access(member: &MemberServer) -> Step {
         "check that Patroni on {} accepts API requests from its own container",
         name(member)
     );
-    Step {
-        when: When::Always,
-        requires: Vec::new(),
-        effect: member.command(description, operations::TEST_API_ACCESS.with(&[])),
-        applied_when: AppliedWhen::Idempotent,
-        ensures: Vec::new(),
-        undo: Undo::NotNeeded {
-            why: "a check changes nothing".to_owned(),
-        },
-        timeout: TEST_REQUEST_TIMEOUT,
-    }
+    Step::idempotent(
+        member.command(description, operations::TEST_API_ACCESS.with(&[])),
+        Undo::not_needed("a check changes nothing"),
+        TEST_REQUEST_TIMEOUT,
+    )
 }
 
 /// Requests the switchover.
@@ -99,9 +93,7 @@ pub(super) fn request_switchover(switchover: &Switchover<'_>) -> Step {
 /// Waits until the new leader has the synchronous standbys that Patroni has configured for it.
 pub(super) fn wait_for_commits(leader: &MemberServer) -> Step {
     let description = format!("wait until {} can commit", name(leader));
-    let undo = Undo::NotNeeded {
-        why: "it changes nothing".to_owned(),
-    };
+    let undo = Undo::not_needed("it changes nothing");
     Step {
         ensures: vec![Check::Member(leader.name(), MemberIs::Committing)],
         ..Step::idempotent(Effect::Wait { description }, undo, REPLICATION_TIMEOUT)
@@ -125,9 +117,7 @@ pub(super) fn wait_for_replicas(switchover: &Switchover<'_>) -> Step {
             .future_replicas()
             .map(|member| streams_from(name(member), to))
             .collect(),
-        undo: Undo::NotNeeded {
-            why: "replicas must replicate from the current leader".to_owned(),
-        },
+        undo: Undo::not_needed("replicas must replicate from the current leader"),
         timeout: REPLICATION_TIMEOUT,
     }
 }
@@ -191,9 +181,7 @@ pub(super) fn wait_for_remaining_replicas(failover: &Failover<'_>) -> Step {
             .iter()
             .map(|pod| streams_from(pod, to))
             .collect(),
-        undo: Undo::NotNeeded {
-            why: "replicas must replicate from the current leader".to_owned(),
-        },
+        undo: Undo::not_needed("replicas must replicate from the current leader"),
         timeout: REPLICATION_TIMEOUT,
     }
 }

@@ -195,9 +195,7 @@ pub(super) fn checkpoint(member: &MemberServer, server: &Server) -> Option<Step>
     }
     let description = format!("run a checkpoint on {}", member.pod.name);
     let effect = member.command(description, operations::CHECKPOINT.with(&[]));
-    let undo = Undo::NotNeeded {
-        why: "a checkpoint changes no data".to_owned(),
-    };
+    let undo = Undo::not_needed("a checkpoint changes no data");
     Some(Step::idempotent(effect, undo, PREPARATION_TIMEOUT))
 }
 
@@ -218,9 +216,7 @@ fn catch_up(member: &MemberServer, server: &Server, tolerated_ms: i64) -> Option
         member.pod.name
     );
     let effect = member.poll(description, operations::CATCH_UP.with(&[]));
-    let undo = Undo::NotNeeded {
-        why: "transactions on a standby change no data".to_owned(),
-    };
+    let undo = Undo::not_needed("transactions on a standby change no data");
     Some(Step::idempotent(effect, undo, PREPARATION_TIMEOUT))
 }
 

@@ -358,9 +358,7 @@ pub(super) fn awaited_slots_note(server: &Server) -> Option<Text> {
 }
 
 fn final_step(effect: Effect) -> Step {
-    let undo = Undo::NotNeeded {
-        why: "the switchover is complete".to_owned(),
-    };
+    let undo = Undo::not_needed("the switchover is complete");
     Step::idempotent(effect, undo, REPLICATION_TIMEOUT)
 }
 

@@ -48,9 +48,7 @@ pub(super) fn election(switchover: &Switchover<'_>) -> Promotion<ElectionDetails
     let reading = |effect| {
         Step::idempotent(
             effect,
-            Undo::NotNeeded {
-                why: "it only reads".to_owned(),
-            },
+            Undo::not_needed("it only reads"),
             REPLICATION_TIMEOUT,
         )
     };
@@ -91,9 +89,7 @@ pub(super) fn election(switchover: &Switchover<'_>) -> Promotion<ElectionDetails
         .map(|proxy| steps::write_through(to, proxy.host(), &port));
     let restored = Step::idempotent(
         restore(to),
-        Undo::NotNeeded {
-            why: "they are the original ones".to_owned(),
-        },
+        Undo::not_needed("they are the original ones"),
         REPLICATION_TIMEOUT,
     );
     let awaited = switchover

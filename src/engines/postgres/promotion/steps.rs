@@ -53,16 +53,8 @@ pub(super) fn test_restore_command(switchover: &Switchover<'_>) -> Option<Step> 
         to.pod.name
     );
     let effect = to.command(description, operations::TEST_RESTORE_COMMAND.with(&[]));
-    let undo = Undo::NotNeeded {
-        why: "it only asks for a file that does not exist".to_owned(),
-    };
-    Some(step(
-        effect,
-        AppliedWhen::Idempotent,
-        Vec::new(),
-        undo,
-        SETTING_TIMEOUT,
-    ))
+    let undo = Undo::not_needed("it only asks for a file that does not exist");
+    Some(Step::idempotent(effect, undo, SETTING_TIMEOUT))
 }
 
 /// Creates the slots that the future standbys need on the candidate.
@@ -83,9 +75,7 @@ pub(in crate::engines::postgres) fn drop_unused_slots(
     on: &MemberServer,
     names: &[String],
 ) -> Option<Step> {
-    let undo = Undo::NotNeeded {
-        why: "no standby can use the slot".to_owned(),
-    };
+    let undo = Undo::not_needed("no standby can use the slot");
     Some(Step {
         undo,
         ..create_slots(on, names)?.reversed()?
@@ -137,10 +127,8 @@ pub(super) fn set_synchronous_standby_names(to: &MemberServer, setting: &str) ->
         to.pod.name
     );
     let undo_description = format!("restore synchronous_standby_names on {}", to.pod.name);
-    step(
+    Step::idempotent(
         to.command(description, operations::SET_SYNC_STANDBYS.with(&[setting])),
-        AppliedWhen::Idempotent,
-        Vec::new(),
         Undo::by(
             to.command(
                 undo_description,
@@ -395,9 +383,7 @@ pub(in crate::engines::postgres) fn replicate_from(
         ),
         AppliedWhen::Idempotent,
         vec![streams_from(&member.pod.name, to)],
-        Undo::NotNeeded {
-            why: "a standby must replicate from the current primary".to_owned(),
-        },
+        Undo::not_needed("a standby must replicate from the current primary"),
         REPLICATION_TIMEOUT,
     )
 }
@@ -420,9 +406,7 @@ fn wait_for_rejoin(switchover: &Switchover<'_>) -> Step {
         ),
         AppliedWhen::Idempotent,
         vec![streams_from(&from.pod.name, to)],
-        Undo::NotNeeded {
-            why: "waiting changes nothing".to_owned(),
-        },
+        Undo::not_needed("waiting changes nothing"),
         REJOIN_TIMEOUT,
     )
 }
@@ -437,13 +421,9 @@ pub(super) fn all_stream_from(primary: &str) -> Check {
 pub(super) fn keep_as_primary(primary: &MemberServer) -> Step {
     let description = format!("configure {} to restart as the primary", primary.pod.name);
     let effect = primary.command(description, operations::RESTORE_PRIMARY.with(&[]));
-    step(
+    Step::idempotent(
         effect,
-        AppliedWhen::Idempotent,
-        Vec::new(),
-        Undo::NotNeeded {
-            why: "it is the primary".to_owned(),
-        },
+        Undo::not_needed("it is the primary"),
         SETTING_TIMEOUT,
     )
 }
@@ -473,9 +453,7 @@ pub(super) fn clean_up_standby(from: &MemberServer, names: &[String], done: Chec
         ),
         AppliedWhen::Idempotent,
         ensures,
-        Undo::NotNeeded {
-            why: "the switchover is complete".to_owned(),
-        },
+        Undo::not_needed("the switchover is complete"),
         REPLICATION_TIMEOUT,
     )
 }
@@ -492,16 +470,12 @@ pub(super) fn test_write(answers: &ProbeAnswers<'_>, primary: &MemberServer, hos
 }
 
 pub(super) fn write_through(to: &MemberServer, host: &str, port: &str) -> Step {
-    step(
+    Step::idempotent(
         to.poll(
             format!("test a write through {host}"),
             operations::VERIFY_WRITE.with(&[host, port]),
         ),
-        AppliedWhen::Idempotent,
-        Vec::new(),
-        Undo::NotNeeded {
-            why: "the test write leaves no data".to_owned(),
-        },
+        Undo::not_needed("the test write leaves no data"),
         SETTING_TIMEOUT,
     )
 }

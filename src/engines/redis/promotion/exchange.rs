@@ -162,9 +162,7 @@ impl Files {
                 undo: drop_spare(to),
                 ..write_snapshot(to, change.need())
             });
-            let undo = Undo::NotNeeded {
-                why: "the undo of the snapshot restores the save points".to_owned(),
-            };
+            let undo = Undo::not_needed("the undo of the snapshot restores the save points");
             files.before.push(Step {
                 undo,
                 ..save_at_shutdown(to)

@@ -426,12 +426,10 @@ pub(in crate::engines::redis) fn demote(
         to.poll(description, operations::DEMOTE.with(&arguments)),
         AppliedWhen::Idempotent,
         vec![pod_replicates_from(from, to)],
-        Undo::Impossible {
-            why: text!(
-                "{from} must not remain a second master while {} is the master",
-                to.pod.name
-            ),
-        },
+        Undo::impossible(text!(
+            "{from} must not remain a second master while {} is the master",
+            to.pod.name
+        )),
         REPLICATION_TIMEOUT,
     );
 

@@ -88,13 +88,9 @@ pub(super) fn test_connection(
         name(to)
     );
     let effect = from.command(description, operations::TEST_CONNECTION.with(&[host, port]));
-    step(
+    Step::idempotent(
         effect,
-        AppliedWhen::Idempotent,
-        Vec::new(),
-        Undo::NotNeeded {
-            why: "it only tests the connection".to_owned(),
-        },
+        Undo::not_needed("it only tests the connection"),
         COMMAND_TIMEOUT,
     )
 }
@@ -103,13 +99,9 @@ pub(super) fn test_connection(
 pub(super) fn test_save_role(member: &MemberServer) -> Step {
     let description = format!("check that {} can save its role", name(member));
     let effect = member.command(description, operations::SAVE_ROLE.with(&[]));
-    step(
+    Step::idempotent(
         effect,
-        AppliedWhen::Idempotent,
-        Vec::new(),
-        Undo::NotNeeded {
-            why: "it only saves the current role".to_owned(),
-        },
+        Undo::not_needed("it only saves the current role"),
         COMMAND_TIMEOUT,
     )
 }
@@ -194,9 +186,7 @@ pub(super) fn replicate_from(
         member.command(description, operations::CHANGE_MASTER.with(&[host, port])),
         AppliedWhen::Idempotent,
         vec![replicates_from(member, to)],
-        Undo::NotNeeded {
-            why: "replicas always replicate from the current master".to_owned(),
-        },
+        Undo::not_needed("replicas always replicate from the current master"),
         REPLICATION_TIMEOUT,
     )
 }

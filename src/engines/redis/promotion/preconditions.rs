@@ -32,9 +32,7 @@ pub(super) fn test_logins<'m>(
             ),
             operations::TEST_LOGIN.with(&[host, &upstream.port]),
         );
-        let undo = Undo::NotNeeded {
-            why: "it only tests the login".to_owned(),
-        };
+        let undo = Undo::not_needed("it only tests the login");
         Step::idempotent(effect, undo, COMMAND_TIMEOUT)
     };
     replicas.map(test).collect()

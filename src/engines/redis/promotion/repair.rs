@@ -69,9 +69,10 @@ pub(in crate::engines::redis) fn repair(
             format!("promote {name} (REPLICAOF NO ONE)"),
             operations::PROMOTE.with(&[]),
         );
-        let undo = Undo::Impossible {
-            why: text!("switch over with {}", kubectl("stateful promote", &[])),
-        };
+        let undo = Undo::impossible(text!(
+            "switch over with {}",
+            kubectl("stateful promote", &[])
+        ));
         let promote = step(
             effect,
             AppliedWhen::Observed(is_master(to)),

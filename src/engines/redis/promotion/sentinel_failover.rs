@@ -97,14 +97,7 @@ fn check_no_failover_running(failover: &Failover<'_>) -> Vec<Objection> {
     for probed in failover.probed_pods {
         let name = probed.sentinel_name();
         for monitored in probed.sentinel_views().into_iter().flatten().flatten() {
-            if monitored.failover_in_progress {
-                let reason = format!("{name} is already running a failover of {}", monitored.name);
-                objections.push(
-                    Rule::Manager
-                        .transient(reason)
-                        .requirement("only one failover can run at a time"),
-                );
-            }
+            objections.extend(monitored.check_no_failover(&name));
             if !failover.is_failed_primary(&monitored.master.host) {
                 let reason = format!("{name} reports {} as the master", monitored.master.host);
                 objections.push(Rule::Manager.permanent(reason).requirement(format!(
@@ -210,9 +203,7 @@ fn restore_priority(failover: &Failover<'_>, priority: u32, sentinel: &str) -> S
         std::iter::once(sentinel_reports_master(to, sentinel))
             .chain(others)
             .collect(),
-        Undo::NotNeeded {
-            why: "it restores the original value".to_owned(),
-        },
+        Undo::not_needed("it restores the original value"),
         STEP_TIMEOUT,
     )
 }

@@ -197,14 +197,7 @@ fn check_sentinels(switchover: &Switchover<'_>) -> Vec<Objection> {
         }
 
         for monitored in all {
-            if monitored.failover_in_progress {
-                let reason = format!("{name} is already running a failover of {}", monitored.name);
-                objections.push(
-                    Rule::Manager
-                        .transient(reason)
-                        .requirement("only one failover can run at a time"),
-                );
-            }
+            objections.extend(monitored.check_no_failover(&name));
 
             if !from.is_some_and(|from| from.is_host(&monitored.master.host)) {
                 let reason = format!(
@@ -347,10 +340,8 @@ fn fence(switchover: &Switchover<'_>, min_replicas: &str) -> Step {
         description,
         operations::FENCE.with(&[&FENCE_REPLICAS.to_string(), &replicas.to_string()]),
     );
-    step(
+    Step::idempotent(
         effect,
-        AppliedWhen::Idempotent,
-        Vec::new(),
         Undo::by(revert, AppliedWhen::Idempotent, Vec::new()),
         STEP_TIMEOUT,
     )
@@ -419,9 +410,7 @@ fn demote(switchover: &Switchover<'_>, min_replicas: &str, host: &str, port: &st
         description,
         operations::DEMOTE_AND_UNFENCE.with(&[min_replicas, host, port]),
     );
-    let undo = Undo::NotNeeded {
-        why: "replicas always replicate from the current master".to_owned(),
-    };
+    let undo = Undo::not_needed("replicas always replicate from the current master");
     let requires = vec![
         is_fenced(from),
         is_promoted(to, &from.pod.name),
@@ -457,9 +446,7 @@ fn restore_priority(switchover: &Switchover<'_>, priority: u32) -> Step {
         ensures: std::iter::once(sentinels_report_master(to))
             .chain(others.map(|member| replicates_from(member, to)))
             .collect(),
-        undo: Undo::NotNeeded {
-            why: "it restores the original value".to_owned(),
-        },
+        undo: Undo::not_needed("it restores the original value"),
         timeout: STEP_TIMEOUT,
     }
 }

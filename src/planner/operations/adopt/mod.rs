@@ -86,15 +86,15 @@ pub struct Planning<'a> {
 }
 
 fn refusal(situation: &Situation<'_>, request: &Adopt, objections: Vec<Objection>) -> Refusal {
-    Refusal {
-        operation: format!(
+    Refusal::new(
+        format!(
             "{}, adopt {} for {}",
             situation.display(),
             request.source,
             request.member
         ),
         objections,
-    }
+    )
 }
 
 impl<'a> Planning<'a> {
@@ -352,7 +352,7 @@ impl<'a> Planning<'a> {
                 "the other members keep their data, and it is unknown how they replicate",
             )];
         if situation.workload.pod_management == PodManagement::OrderedReady {
-            let rows = situation.database.rows.iter();
+            let rows = situation.rows();
             for lower in rows.take_while(|row| row.pod != self.request.member) {
                 if lower.wanted && !situation.pod(&lower.pod).is_some_and(Pod::is_ready) {
                     found
@@ -410,7 +410,7 @@ impl<'a> Planning<'a> {
     }
 
     fn others(&self) -> impl Iterator<Item = &PodName> {
-        let rows = self.situation.database.rows.iter();
+        let rows = self.situation.rows();
         rows.filter(|row| row.wanted && row.pod != self.request.member)
             .map(|row| &row.pod)
     }

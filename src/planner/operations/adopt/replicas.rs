@@ -20,7 +20,7 @@ pub(super) fn to_rebuild<'s>(situation: &'s Situation<'_>, member: &PodName) -> 
     {
         return Vec::new();
     }
-    let rows = situation.database.rows.iter();
+    let rows = situation.rows();
     rows.filter(|row| row.wanted && row.pod != *member)
         .map(|row| &row.pod)
         .filter(|other| !situation.bound_volumes(other).is_empty())

@@ -197,10 +197,8 @@ pub fn cleanup(
         }
     }
 
-    let refused = |objections| Refusal {
-        operation: format!("{}, cleanup", situation.display()),
-        objections,
-    };
+    let refused =
+        |objections| Refusal::new(format!("{}, cleanup", situation.display()), objections);
     let accepted = request.overrides.accept(objections).map_err(refused)?;
     let erases = steps.iter().any(|step| {
         matches!(
@@ -292,10 +290,8 @@ fn release(
         steps.push(step);
     }
 
-    let refused = |objections| Refusal {
-        operation: format!("{}, cleanup", situation.display()),
-        objections,
-    };
+    let refused =
+        |objections| Refusal::new(format!("{}, cleanup", situation.display()), objections);
     plan.accepted = request.overrides.accept(objections).map_err(refused)?;
     Ok(plan.with_phases([Phase::of(steps)]))
 }
@@ -393,11 +389,7 @@ fn check_member(
     member: &PodName,
     has_old_volumes: bool,
 ) -> Option<Objection> {
-    let row = situation
-        .database
-        .rows
-        .iter()
-        .find(|row| row.pod == *member)?;
+    let row = situation.rows().find(|row| row.pod == *member)?;
     if let Some(claim) =
         current_claims(situation, member).find(|claim| claim.meta.deleting.is_some())
     {
@@ -524,9 +516,7 @@ fn not_erased_note(situation: &Situation<'_>, volume: &Volume) -> Option<Text> {
 
 fn delete_copy_step(situation: &Situation<'_>, member: &PodName, copy: &Claim) -> Step {
     let claim = ObjectRef::of(&copy.meta);
-    let undo = Undo::Impossible {
-        why: text!("pvc/{} is deleted", claim.name),
-    };
+    let undo = Undo::impossible(text!("pvc/{} is deleted", claim.name));
     let mut step = Step::idempotent(Effect::DeleteClaim { claim }, undo, REQUEST_TIMEOUT);
     if situation.workload.has_member(member.as_str()) {
         step.requires
@@ -579,9 +569,7 @@ fn delete_volume_step(situation: &Situation<'_>, member: &PodName, volume: &Volu
         },
         applied_when: AppliedWhen::Idempotent,
         ensures,
-        undo: Undo::Impossible {
-            why: text!("{deleted} pv/{} is deleted", volume.meta.name),
-        },
+        undo: Undo::impossible(text!("{deleted} pv/{} is deleted", volume.meta.name)),
         timeout: DELETE_VOLUME_TIMEOUT,
     }
 }

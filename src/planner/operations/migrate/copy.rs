@@ -511,9 +511,7 @@ pub(super) fn neighbour_notes(
 ) -> Vec<Text> {
     let is_on_target = |row: &Row| row.node.as_ref().is_some_and(|node| node.0 == target);
     let neighbours = situation
-        .database
-        .rows
-        .iter()
+        .rows()
         .filter(|row| !is_on_target(member.row) && is_on_target(row));
     neighbours
         .map(|row| {

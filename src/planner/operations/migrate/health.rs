@@ -16,7 +16,7 @@ pub(super) fn after_move(situation: &Situation<'_>, member: &MemberVolumes<'_>) 
     checks.extend(commits::check_after_restart(situation, &member.row.pod));
     // The replicas of a primary are ready before they have found its new pod.
     if situation.is_primary(&member.row.pod) && situation.topology.has_manual_roles() {
-        let others = situation.database.rows.iter().map(|row| &row.pod);
+        let others = situation.rows().map(|row| &row.pod);
         for replica in others.filter(|pod| **pod != member.row.pod) {
             if has_rejoined(situation, replica) == Verdict::Passes {
                 checks.push(Check::Member(replica.clone(), MemberIs::Rejoined));

@@ -108,9 +108,11 @@ pub fn migrate(
     } else {
         "migrate"
     };
-    let refused = |objections| Refusal {
-        operation: format!("{}, {verb} {pod_name}", situation.display()),
-        objections,
+    let refused = |objections| {
+        Refusal::new(
+            format!("{}, {verb} {pod_name}", situation.display()),
+            objections,
+        )
     };
     let member = MemberVolumes::for_request(situation, pod_name, request)
         .map_err(|objection| refused(vec![objection]))?;

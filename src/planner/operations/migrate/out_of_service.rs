@@ -234,9 +234,7 @@ fn current_primary<'s>(
 /// The other members that are not ready.
 fn other_unready_members(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<String> {
     let others = situation
-        .database
-        .rows
-        .iter()
+        .rows()
         .filter(|row| row.wanted && row.pod != member.row.pod);
     others
         .filter(|row| row.state != PodState::Ready)

@@ -67,9 +67,7 @@ pub(super) fn choose<'a>(
 
 pub(super) fn members_on(situation: &Situation<'_>, node: &Node) -> usize {
     situation
-        .database
-        .rows
-        .iter()
+        .rows()
         .filter(|row| row.node == Some(node.name()))
         .count()
 }

@@ -182,9 +182,7 @@ impl<'a> MemberVolumes<'a> {
         let snapshot = situation.snapshot;
         require_resources(snapshot, &REQUIRED_RESOURCES)?;
         let row = situation
-            .database
-            .rows
-            .iter()
+            .rows()
             .find(|row| row.pod == *member && row.wanted);
 
         // A fenced member may have no pod: with `OrderedReady`, none is created while a lower

@@ -174,7 +174,7 @@ pub(super) fn followers<'s>(situation: &'s Situation<'_>) -> Vec<&'s Row> {
             .any(|leader| leader.pod == row.pod);
         row.wanted && !leads && matches!(row.role, Known::Value(Role::Replica | Role::Peer))
     };
-    situation.database.rows.iter().filter(follows).collect()
+    situation.rows().filter(follows).collect()
 }
 
 /// Sorts synchronous replicas first, then by lag.
@@ -217,10 +217,10 @@ pub fn no_candidate_refusal(situation: &Situation<'_>, found: &[Candidate]) -> R
     if found.is_empty() {
         objections.push(no_replica(situation));
     }
-    Refusal {
-        operation: format!("{}: no member can be promoted", situation.display()),
+    Refusal::new(
+        format!("{}: no member can be promoted", situation.display()),
         objections,
-    }
+    )
 }
 
 /// Why a database has no candidate at all.

@@ -28,12 +28,7 @@ pub(super) fn check_statefulsets(situation: &Situation<'_>) -> Vec<Objection> {
     };
     let cannot_start =
         |pod| situation.is_fenced(pod) || situation.node_of(pod).is_some_and(is_down);
-    if !situation
-        .database
-        .rows
-        .iter()
-        .any(|row| cannot_start(&row.pod))
-    {
+    if !situation.rows().any(|row| cannot_start(&row.pod)) {
         found.extend(
             situation
                 .sets
@@ -263,9 +258,7 @@ pub(in crate::planner) fn check_queried(situation: &Situation<'_>) -> Option<Obj
 /// A member with an unknown role may accept writes.
 pub(super) fn check_roles_known(situation: &Situation<'_>, except: &[PodName]) -> Vec<Objection> {
     let unknown = situation
-        .database
-        .rows
-        .iter()
+        .rows()
         .filter(|row| row.wanted && row.role.value().is_none());
     let unknown = unknown.filter(|row| !except.contains(&row.pod));
     unknown
@@ -301,9 +294,7 @@ fn check_owner(situation: &Situation<'_>) -> Option<Objection> {
 /// Completes the command of an operator with the primary and the replica that has the least lag.
 fn fill_in(situation: &Situation<'_>, command: &Text) -> Text {
     let replicas = situation
-        .database
-        .rows
-        .iter()
+        .rows()
         .filter(|row| row.role == Known::Value(Role::Replica));
     let best = replicas.min_by_key(|row| candidates::rank(row));
     let values = [

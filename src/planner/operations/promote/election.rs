@@ -63,9 +63,7 @@ impl Election {
         // Stop the primary, and wait for the election.
         let stop = Step {
             requires: details.may_stop.clone(),
-            undo: Undo::Impossible {
-                why: "the failover manager promotes another member".into(),
-            },
+            undo: Undo::impossible("the failover manager promotes another member"),
             ..fence::delete_pod(situation, &self.primary.pod)
         };
         let mut pause = Phase::of([stop]).pausing_writes();

@@ -182,9 +182,7 @@ pub(super) fn locate(
     let container = match &server {
         Some(server) => Some(server.container.clone()),
         None => situation
-            .database
-            .rows
-            .iter()
+            .rows()
             .find_map(|row| situation.container(situation.pod(&row.pod)?)),
     };
     let mut failed = FailedPrimary {
@@ -369,7 +367,7 @@ pub(super) fn check_sources(situation: &Situation<'_>, failed: &PodName) -> Opti
 fn leads_to_member(situation: &Situation<'_>, host: &str) -> bool {
     let namespace = situation.namespace();
     let ip = |member| situation.pod(member).and_then(|pod| pod.ip.as_deref());
-    let mut members = situation.database.rows.iter().filter(|row| row.wanted);
+    let mut members = situation.rows().filter(|row| row.wanted);
     let mut services = situation
         .snapshot
         .services
@@ -384,9 +382,7 @@ fn selects_only_members(situation: &Situation<'_>, service: &Service) -> bool {
     let selects = |pod: &Pod| service.selects(pod);
     let members = || {
         situation
-            .database
-            .rows
-            .iter()
+            .rows()
             .filter(|row| row.wanted)
             .map(|row| &row.pod)
     };

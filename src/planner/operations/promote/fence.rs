@@ -64,9 +64,7 @@ fn deletion(pod: &ObjectRef, grace_seconds: u32) -> Step {
             pod: pod.clone(),
             grace_seconds,
         },
-        Undo::NotNeeded {
-            why: "the StatefulSet recreates the pod".to_owned(),
-        },
+        Undo::not_needed("the StatefulSet recreates the pod"),
         Timeout::seconds(POD_STOP_SECONDS + u64::from(grace_seconds)),
     )
 }

@@ -209,9 +209,7 @@ fn measure_elsewhere(
     );
     let untaint = Step::idempotent(
         taint(false),
-        Undo::NotNeeded {
-            why: "the volumes are detached".to_owned(),
-        },
+        Undo::not_needed("the volumes are detached"),
         REQUEST_TIMEOUT,
     );
     vec![detach, run, delete, untaint]

@@ -355,9 +355,8 @@ impl<'a> Method<'a> {
         request: &Promote,
         objections: Vec<Objection>,
     ) -> Refusal {
-        let named = |operation: &str, objections| Refusal {
-            operation: format!("{}, {operation}", situation.display()),
-            objections,
+        let named = |operation: &str, objections| {
+            Refusal::new(format!("{}, {operation}", situation.display()), objections)
         };
         let to = match self {
             Self::Switchover(switchover) => Some(&switchover.parts.to),

@@ -217,12 +217,12 @@ fn refusal(
         "switchover"
     };
     let to = to.map(|to| format!(" to {to}")).unwrap_or_default();
-    Refusal {
-        operation: format!(
+    Refusal::new(
+        format!(
             "{} in {}, {operation_name}{to}",
             set.database_display(),
             set.meta.namespace
         ),
         objections,
-    }
+    )
 }

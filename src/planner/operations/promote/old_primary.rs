@@ -169,9 +169,7 @@ pub(in crate::planner) fn record_safe_restart(situation: &Situation<'_>, member:
         },
         applied_when: AppliedWhen::Observed(annotated),
         ensures: Vec::new(),
-        undo: Undo::NotNeeded {
-            why: "the annotation remains valid".to_owned(),
-        },
+        undo: Undo::not_needed("the annotation remains valid"),
         timeout: REQUEST_TIMEOUT,
     }
 }

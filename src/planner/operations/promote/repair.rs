@@ -97,9 +97,11 @@ impl Repair {
         member: &PodName,
         request: &Promote,
     ) -> Result<Self, Refusal> {
-        let refused = |objection| Refusal {
-            operation: format!("{}, rebuild {member} in place", situation.display()),
-            objections: vec![objection],
+        let refused = |objection| {
+            Refusal::new(
+                format!("{}, rebuild {member} in place", situation.display()),
+                vec![objection],
+            )
         };
         let Ok(primary) = situation.topology.primaries().exactly_one() else {
             let status = situation.command("status", "");
@@ -216,7 +218,7 @@ impl Repair {
         found.extend(self.clients.objections.clone());
 
         if !self.promotion.promote.is_empty() {
-            let members = situation.database.rows.iter().map(|row| &row.pod);
+            let members = situation.rows().map(|row| &row.pod);
             found.extend(role_reset::check_fixed_roles(situation));
             found.extend(role_reset::check_persistent(situation, to));
             found.extend(role_reset::check_roles_last(situation, members));
@@ -340,10 +342,10 @@ fn cannot_rejoin(situation: &Situation<'_>, pod: &PodName, why: String) -> Refus
             .requirement(format!("{pod} must be able to start"))
             .fix(fix)
     });
-    Refusal {
-        operation: format!("{}, rejoin of {pod}", situation.display()),
-        objections: vec![objection],
-    }
+    Refusal::new(
+        format!("{}, rejoin of {pod}", situation.display()),
+        vec![objection],
+    )
 }
 
 fn summary(situation: &Situation<'_>, to: &PodName, fenced: Option<&FailedPrimary>) -> Summary {
@@ -388,9 +390,7 @@ pub(super) fn guarded(steps: impl IntoIterator<Item = Step>, primary: &PodName) 
         step.requires
             .push(Check::Roles(RolesHave::Primary(primary.clone())));
         if !step.undo.is_final() {
-            step.undo = Undo::NotNeeded {
-                why: "a repair is never reverted".to_owned(),
-            };
+            step.undo = Undo::not_needed("a repair is never reverted");
         }
     }
     steps
@@ -401,9 +401,7 @@ fn other_members<'s>(
     primary: &PodName,
 ) -> impl Iterator<Item = &'s PodName> {
     situation
-        .database
-        .rows
-        .iter()
+        .rows()
         .filter(move |row| row.wanted && row.pod != *primary)
         .map(|row| &row.pod)
 }
@@ -417,7 +415,7 @@ pub(super) fn blocked_members(situation: &Situation<'_>, primary: &PodName) -> V
     if fenced.is_empty() || !situation.is_primary(primary) {
         return Vec::new();
     }
-    let members = situation.database.rows.iter().map(|row| &row.pod);
+    let members = situation.rows().map(|row| &row.pod);
     members
         .filter(|pod| fenced.contains(pod) || situation.pod(pod).is_none())
         .cloned()
@@ -630,9 +628,7 @@ fn revert_preparations(situation: &Situation<'_>, primary: &MemberServer, run: &
             description,
             operation,
         };
-        let undo = Undo::NotNeeded {
-            why: "it was only needed for the abandoned run".to_owned(),
-        };
+        let undo = Undo::not_needed("it was only needed for the abandoned run");
         let mut step = Step::idempotent(effect, undo, CLEANUP_TIMEOUT);
         if let Some(promoter) = &situation.engine.promoter {
             step.requires = (promoter.manager.stays_primary)(primary);
@@ -644,9 +640,7 @@ fn revert_preparations(situation: &Situation<'_>, primary: &MemberServer, run: &
     let wait = Effect::Wait {
         description: "wait for all members to be ready".to_owned(),
     };
-    let undo = Undo::NotNeeded {
-        why: "waiting changes nothing".to_owned(),
-    };
+    let undo = Undo::not_needed("waiting changes nothing");
     steps.push(Step {
         ensures: vec![Check::Set(SetHas::ReadyPods(situation.workload.replicas))],
         ..Step::idempotent(wait, undo, CLEANUP_TIMEOUT)

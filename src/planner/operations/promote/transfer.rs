@@ -129,9 +129,7 @@ fn hand_over(
     requires: Vec<Check>,
     is_done: Check,
 ) -> Plan {
-    let undo = Undo::NotNeeded {
-        why: "another `promote` moves the role again".to_owned(),
-    };
+    let undo = Undo::not_needed("another `promote` moves the role again");
     let step = Step::observed(transfer.effect, is_done, undo, TIMEOUT);
 
     // Nothing is left to finish after a stop, and a later attempt needs new checks.

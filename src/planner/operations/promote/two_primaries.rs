@@ -233,9 +233,7 @@ fn irreversible(step: Step) -> Step {
         return step;
     };
     Step {
-        undo: Undo::Impossible {
-            why: text!("{member} would be a second primary again"),
-        },
+        undo: Undo::impossible(text!("{member} would be a second primary again")),
         ..step
     }
 }

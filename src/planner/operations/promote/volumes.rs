@@ -363,9 +363,7 @@ impl<'a> VolumeExchange<'a> {
 }
 
 fn rebind_step(rebinding: Rebinding) -> Step {
-    let undo = Undo::NotNeeded {
-        why: "another exchange reverts it".to_owned(),
-    };
+    let undo = Undo::not_needed("another exchange reverts it");
     Step::idempotent(Effect::Rebind(Box::new(rebinding)), undo, REQUEST_TIMEOUT)
 }
 

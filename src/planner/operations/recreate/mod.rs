@@ -113,13 +113,9 @@ pub fn decide(situation: &Situation<'_>, request: &Recreate<'_>) -> Result<Decis
 
     let follow_up = restart::after(situation, request, &change);
     found.extend(follow_up.objections);
-    let mut accepted = request
-        .overrides
-        .accept(found)
-        .map_err(|objections| Refusal {
-            operation: format!("{}, recreate", situation.display()),
-            objections,
-        })?;
+    let mut accepted = request.overrides.accept(found).map_err(|objections| {
+        Refusal::new(format!("{}, recreate", situation.display()), objections)
+    })?;
     accepted.extend(follow_up.accepted);
 
     Ok(Decision {

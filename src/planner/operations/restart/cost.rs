@@ -39,11 +39,7 @@ pub fn cost_of_actions<'p>(
         RestartKind::Member | RestartKind::Database | RestartKind::Expansion => "not of a restart",
     };
 
-    let has_claims = situation
-        .database
-        .rows
-        .iter()
-        .any(|row| !row.claims.is_empty());
+    let has_claims = situation.rows().any(|row| !row.claims.is_empty());
     let mut summary = if !has_claims && situation.engine.copies.resync_empty_replica {
         Summary::promising("each new pod resyncs from the primary")
     } else {

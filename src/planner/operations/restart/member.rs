@@ -123,7 +123,7 @@ fn has_its_data(situation: &Situation<'_>, name: &PodName) -> Option<Check> {
 
 /// The members without a pod for which [`is_behind_outdated_volumes`] is true.
 pub(super) fn blocked_members(situation: &Situation<'_>) -> Vec<PodName> {
-    let rows = situation.database.rows.iter();
+    let rows = situation.rows();
     rows.filter(|row| row.wanted && row.state == PodState::Missing)
         .filter(|row| is_behind_outdated_volumes(situation, &row.pod))
         .map(|row| row.pod.clone())

@@ -162,9 +162,7 @@ impl Restart {
     /// highest ordinal, leaders last.
     fn pending<'s>(&self, situation: &'s Situation<'_>) -> Vec<&'s Row> {
         let rows = situation
-            .database
-            .rows
-            .iter()
+            .rows()
             .filter(|row| row.wanted && self.is_pending(situation, &row.pod));
         let (mut ready, mut unready): (Vec<&Row>, Vec<&Row>) =
             rows.partition(|row| safety::works(situation, row));
@@ -210,9 +208,7 @@ pub fn select_pods(
         let is_in_use = |name: &String| {
             from.as_ref() == Some(name)
                 || situation
-                    .database
-                    .rows
-                    .iter()
+                    .rows()
                     .any(|row| row.revision.as_ref() == Some(name))
         };
         let passed = revert
@@ -235,9 +231,7 @@ pub fn select_pods(
             && (is_outdated || !kind.is_rollout())
     };
     let pods = situation
-        .database
-        .rows
-        .iter()
+        .rows()
         .filter(is_selected)
         .filter_map(|row| situation.pod(&row.pod));
     let pods = pods.map(|pod| ObjectRef::of(&pod.meta)).collect();
@@ -291,10 +285,7 @@ pub fn outline(situation: &Situation<'_>, restart: &Restart) -> Result<Schedule,
         }),
         None => pod_actions(situation, restart),
     };
-    actions.map_err(|objections| Refusal {
-        operation,
-        objections,
-    })
+    actions.map_err(|objections| Refusal::new(operation, objections))
 }
 
 /// The actions that replace the pending pods.
@@ -367,11 +358,7 @@ fn pod_actions(situation: &Situation<'_>, restart: &Restart) -> Result<Schedule,
             Some(Ok(to)) => {
                 // The old primary takes the place of its successor, so it will be as safe to stop
                 // as the successor is now.
-                let successor = situation
-                    .database
-                    .rows
-                    .iter()
-                    .filter(|row| Some(&row.pod) == to.as_ref());
+                let successor = situation.rows().filter(|row| Some(&row.pod) == to.as_ref());
                 foreseen.extend(
                     successor.flat_map(|row| may_stop(situation, row, Disruption::Restart, false)),
                 );

@@ -52,9 +52,7 @@ fn is_reverted(restart: &Restart, set: &Workload) -> bool {
 
 fn rows_of<'s>(situation: &'s Situation<'_>, set: &'s Workload) -> impl Iterator<Item = &'s Row> {
     situation
-        .database
-        .rows
-        .iter()
+        .rows()
         .filter(|row| row.wanted && set.ordinal_of(row.pod.as_str()).is_some())
 }
 
@@ -100,9 +98,7 @@ pub(in crate::planner) fn freeze_step(set: &Workload, frozen: bool) -> Step {
         )
     } else {
         (
-            Undo::NotNeeded {
-                why: "no pod restarts".to_owned(),
-            },
+            Undo::not_needed("no pod restarts"),
             vec![Check::Set(SetHas::UpdatedPods(set.clone()))],
         )
     };
@@ -360,13 +356,7 @@ pub(super) fn check_canary(situation: &Situation<'_>, restart: &Restart) -> Opti
         return None;
     }
 
-    let pods = || {
-        situation
-            .database
-            .rows
-            .iter()
-            .filter_map(|row| situation.pod(&row.pod))
-    };
+    let pods = || situation.rows().filter_map(|row| situation.pod(&row.pod));
     let is_canary = |pod: &&Pod| {
         pod.revision() == target(restart, situation.set_of(&pod.meta.name)).map(String::as_str)
     };

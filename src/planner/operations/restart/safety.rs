@@ -119,9 +119,7 @@ pub(super) fn check_members(
         Some(Rule::MemberDown.objection(kind, why).fix(hint))
     };
     let members = situation
-        .database
-        .rows
-        .iter()
+        .rows()
         .filter(|row| row.wanted && Some(&row.pod) != except);
 
     members

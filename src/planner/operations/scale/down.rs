@@ -60,10 +60,7 @@ pub fn scale_down(
                 set.replicas,
                 request.to
             );
-            Refusal {
-                operation,
-                objections,
-            }
+            Refusal::new(operation, objections)
         })?;
     let mut phases = Vec::new();
     let mut notes = Vec::new();
@@ -303,25 +300,22 @@ fn removal_phases(
         && situation.remaining(to).next().is_some();
     let undo = match stale_volume_reason.or(rejoin_risk) {
         Some(why) => Undo::Impossible { why: why.into() },
-        None if check_retention_policy(situation).is_some() => Undo::Impossible {
-            why: text!(
-                "Kubernetes deletes the PVCs of {} (whenScaled: Delete)",
-                row.pod
-            ),
-        },
-        None if is_no_replica && situation.topology.has_manual_roles() => Undo::Impossible {
-            why: text!("its template may start {} as a second primary", row.pod),
-        },
+        None if check_retention_policy(situation).is_some() => Undo::impossible(text!(
+            "Kubernetes deletes the PVCs of {} (whenScaled: Delete)",
+            row.pod
+        )),
+        None if is_no_replica && situation.topology.has_manual_roles() => Undo::impossible(text!(
+            "its template may start {} as a second primary",
+            row.pod
+        )),
         None if row.role.value().is_none()
             && situation.topology.has_manual_roles()
             && request.overrides.allows(Rule::RoleUnconfirmed) =>
         {
-            Undo::Impossible {
-                why: text!(
-                    "the role of {} is unknown: it may start as a second primary",
-                    row.pod
-                ),
-            }
+            Undo::impossible(text!(
+                "the role of {} is unknown: it may start as a second primary",
+                row.pod
+            ))
         }
         None => undo_by_scaling_up(to, rejoined_when),
     };
@@ -469,9 +463,7 @@ pub(in crate::planner) fn delete_claim_step(
         effect: Effect::DeleteClaim { claim: claim_ref },
         applied_when: AppliedWhen::Observed(gone.clone()),
         ensures: vec![gone],
-        undo: Undo::Impossible {
-            why: text!("the data of pvc/{} is deleted", claim.name),
-        },
+        undo: Undo::impossible(text!("the data of pvc/{} is deleted", claim.name)),
         timeout: DELETE_CLAIM_TIMEOUT,
     })
 }

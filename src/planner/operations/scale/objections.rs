@@ -368,9 +368,7 @@ pub(in crate::planner) fn check_free_space(
 ) -> Vec<Objection> {
     let rule = |to_move: &str| format!("every remaining member must have space for {to_move}");
     let row = situation
-        .database
-        .rows
-        .iter()
+        .rows()
         .find(|row| row.pod == *pod && !row.claims.is_empty());
     let used = || {
         row?.claims
@@ -461,7 +459,7 @@ pub(in crate::planner) fn check_data_kept(
     situation: &Situation<'_>,
     replicas: u32,
 ) -> Vec<Objection> {
-    let claims = situation.database.rows.iter().flat_map(|row| &row.claims);
+    let claims = situation.rows().flat_map(|row| &row.claims);
     let terminating = claims
         .filter(|claim| claim.phase == "Terminating")
         .map(|claim| {
@@ -543,7 +541,7 @@ fn check_pods(situation: &Situation<'_>, replicas: u32) -> Vec<Objection> {
         };
         Some(Rule::NotReady.transient(format!("{} is not ready: {why}", row.pod)))
     });
-    let others = situation.database.rows.iter().filter(|row| {
+    let others = situation.rows().filter(|row| {
         !situation
             .remaining(replicas)
             .any(|remaining| remaining == *row)
@@ -608,7 +606,7 @@ fn check_pdb(situation: &Situation<'_>, pdb: &Pdb, replicas: u32) -> Option<Obje
         let count = rows.filter(|row| row.pdbs.contains(name)).count();
         u32::try_from(count).unwrap_or(u32::MAX)
     };
-    let members = covered(&mut situation.database.rows.iter().filter(|row| row.wanted));
+    let members = covered(&mut situation.rows().filter(|row| row.wanted));
     let removed = covered(&mut situation.removed(replicas));
     let remaining = pdb.expected_pods.max(members).saturating_sub(removed);
     let required = min_available_pods(pdb.min_available.as_deref()?, remaining)?;

@@ -134,10 +134,7 @@ pub fn scale_up(
             set.replicas,
             request.to
         );
-        Refusal {
-            operation,
-            objections,
-        }
+        Refusal::new(operation, objections)
     })?;
 
     plan.notes
@@ -324,9 +321,9 @@ fn add_phases(
         ..step
     }));
 
-    let undo = Undo::Impossible {
-        why: text!("{pod} may have data or a vote; `scale-down` removes it"),
-    };
+    let undo = Undo::impossible(text!(
+        "{pod} may have data or a vote; `scale-down` removes it"
+    ));
     let scale = Step::observed(
         Effect::SetReplicas { from, to },
         Check::Set(SetHas::Replicas(to)),
@@ -368,9 +365,7 @@ fn add_phases(
             Check::Set(SetHas::ReadyPods(to)),
             Check::Member(pod.clone(), MemberIs::InSync),
         ],
-        undo: Undo::NotNeeded {
-            why: "waiting changes nothing".to_owned(),
-        },
+        undo: Undo::not_needed("waiting changes nothing"),
         timeout: JOIN_TIMEOUT,
     };
     plan.phases.push(Phase {
@@ -424,9 +419,7 @@ fn check_cluster(situation: &Situation<'_>) -> Vec<Objection> {
     }));
 
     let detached = situation
-        .database
-        .rows
-        .iter()
+        .rows()
         .filter(|row| row.role == Known::Value(Role::Detached));
 
     // An arbiter only votes.

@@ -77,9 +77,7 @@ fn select_only(service: &Service, primary: &PodName) -> Step {
         from: primary.to_string(),
         to: primary.to_string(),
     };
-    let undo = Undo::NotNeeded {
-        why: "it selects the same pod as before".to_owned(),
-    };
+    let undo = Undo::not_needed("it selects the same pod as before");
     Step::idempotent(effect, undo, REQUEST_TIMEOUT)
 }
 

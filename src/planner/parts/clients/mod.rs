@@ -68,9 +68,7 @@ impl ClientRouting {
                     from: template.get(key).cloned(),
                     to: Some(value.clone()),
                 };
-                let undo = Undo::NotNeeded {
-                    why: "it stays the primary".to_owned(),
-                };
+                let undo = Undo::not_needed("it stays the primary");
                 clients
                     .after_restart
                     .push(Step::idempotent(effect, undo, REQUEST_TIMEOUT));
@@ -101,9 +99,8 @@ impl ClientRouting {
             }
             matches!(step.effect, Effect::SetServiceSelector { .. })
         };
-        let undo = Undo::NotNeeded {
-            why: "it repeats an earlier step, in case `kubectl apply` has reverted it".to_owned(),
-        };
+        let undo =
+            Undo::not_needed("it repeats an earlier step, in case `kubectl apply` has reverted it");
         let repeat = |step: &Step| Step {
             when: When::UnlessApplied,
             undo: undo.clone(),
@@ -390,11 +387,7 @@ fn select_by_name_hint(service: &Service, pod: &str) -> Text {
 pub(crate) fn new_service_hint(situation: &Situation<'_>, primary: &Pod) -> Text {
     let name = format!("{}-rw", situation.workload.database_name());
     let namespace = situation.namespace();
-    let pods = situation
-        .database
-        .rows
-        .iter()
-        .filter_map(|row| situation.pod(&row.pod));
+    let pods = situation.rows().filter_map(|row| situation.pod(&row.pod));
     let declared = pods
         .filter_map(|pod| Some((pod, situation.container(pod)?)))
         .find_map(|(pod, server)| {
@@ -472,11 +465,7 @@ pub(crate) fn repair_routing(
     if situation.snapshot.gap(Resource::Services).is_some() {
         return plan_routing(situation, None, primary);
     }
-    let others = situation
-        .database
-        .rows
-        .iter()
-        .filter(|row| row.pod != primary.name());
+    let others = situation.rows().filter(|row| row.pod != primary.name());
     for from in others.filter_map(|row| situation.pod(&row.pod)) {
         let is_misrouted = |service: &&Service| {
             service.meta.namespace == from.meta.namespace

@@ -17,8 +17,8 @@
 //! ```
 //!
 //! A command describes its own part as [`Work`]. An engine describes its part in one function,
-//! [`Restart::maintenance`](crate::engine_api::Restart::maintenance). [`Downtime::plan`] puts both in
-//! this order, and records in the plan why a stage has no step.
+//! [`Restart::maintenance`](crate::engine_api::Restart::maintenance). [`Downtime::plan`] puts both
+//! in this order, and records in the plan why a stage has no step.
 
 pub(crate) mod estimate;
 mod start;

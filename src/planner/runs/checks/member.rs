@@ -112,9 +112,7 @@ pub(super) fn judge(situation: &Situation<'_>, member: &PodName, is: &MemberIs) 
             None => Verdict::Passes,
         },
         MemberIs::Ready => match situation
-            .database
-            .rows
-            .iter()
+            .rows()
             .find(|row| row.wanted && row.pod == *member)
         {
             Some(row) => is_ready(row),

@@ -269,9 +269,7 @@ fn is_replaced(situation: &Situation<'_>, plan: &Plan, old: &ObjectRef) -> Verdi
     }
 
     let row = situation
-        .database
-        .rows
-        .iter()
+        .rows()
         .find(|row| row.wanted && row.pod.0 == *name);
     let Some(row) = row else {
         return Verdict::broken(format!("{name} was removed by a scale-down"));

@@ -159,9 +159,7 @@ fn possible_primary_except(
     }
 
     let mut others = situation
-        .database
-        .rows
-        .iter()
+        .rows()
         .filter(|row| row.wanted && !pods.contains(&row.pod));
     let unknown = others.find(|row| row.role.value().is_none())?;
     Some(format!("the role of {} is unknown", unknown.pod))

@@ -1,4 +1,4 @@
-//! Runs the confirmed plans of a drain: the switchovers of all databases, the cordon, the evictions.
+//! Runs the confirmed plans of a drain: all switchovers, the cordon, the evictions.
 
 use futures_util::stream::{self, StreamExt};
 

@@ -95,14 +95,14 @@ impl Rolling<'_> {
             now,
         )
         .map_err(|objection| {
-            self.runner.refusal_failure(&Refusal {
-                operation: format!(
+            self.runner.refusal_failure(&Refusal::new(
+                format!(
                     "statefulset/{}, {}",
                     storage.set,
                     self.restart.rolling.kind.noun()
                 ),
-                objections: vec![objection],
-            })
+                vec![objection],
+            ))
         })
     }
 }

@@ -1,4 +1,4 @@
-//! Reads what `status` shows, and no more: the list of a cluster sends no request for single objects.
+//! Reads what `status` shows, and no more: a list sends no request for single objects.
 
 use std::collections::BTreeSet;
 

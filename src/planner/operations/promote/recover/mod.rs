@@ -154,9 +154,7 @@ fn check_outside_members(situation: &Situation<'_>) -> Option<Objection> {
         let mut hosts = name.split([' ', ':']);
         hosts.any(|host| {
             situation
-                .database
-                .rows
-                .iter()
+                .rows()
                 .any(|row| is_at(situation.namespace(), row.pod.as_str(), None, host))
         })
     };

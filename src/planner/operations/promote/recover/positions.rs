@@ -82,9 +82,7 @@ pub fn positions(situation: &Situation<'_>) -> Vec<Position> {
             .is_some_and(|member| member.stores_data == Known::Value(false))
     };
     let members: Vec<&PodName> = situation
-        .database
-        .rows
-        .iter()
+        .rows()
         .filter(|row| row.wanted && !is_arbiter(&row.pod))
         .map(|row| &row.pod)
         .collect();

@@ -246,9 +246,7 @@ fn plan_joins(
 ) -> Vec<(Survivor, Start)> {
     others.sort_by_key(|survivor| {
         situation
-            .database
-            .rows
-            .iter()
+            .rows()
             .position(|row| row.pod == survivor.server.name())
     });
 
@@ -462,9 +460,7 @@ fn start_steps(
         });
     }
 
-    let undo = Undo::NotNeeded {
-        why: "the new cluster stays".to_owned(),
-    };
+    let undo = Undo::not_needed("the new cluster stays");
     steps.extend(
         start
             .commands
@@ -490,9 +486,7 @@ fn helper_steps(situation: &Situation<'_>, member: &PodName, work: &HelperTask) 
 }
 
 fn wait(description: String, until: impl IntoIterator<Item = Check>) -> Step {
-    let undo = Undo::NotNeeded {
-        why: "it changes nothing".to_owned(),
-    };
+    let undo = Undo::not_needed("it changes nothing");
     Step {
         ensures: until.into_iter().collect(),
         ..Step::idempotent(Effect::Wait { description }, undo, START_TIMEOUT)
