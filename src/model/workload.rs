@@ -112,12 +112,15 @@ impl Workload {
     }
 
     /// Whether its annotation declares that its pod template never changes the role of an existing
-    /// member.
+    /// member. Without a PVC, the template takes each new pod for a new member.
     pub fn keeps_role(&self) -> bool {
-        self.meta
-            .annotations
-            .get("kubectl-stateful.io/keeps-role")
-            .is_some_and(|value| value == "true")
+        let declared = self.meta.annotations.get("kubectl-stateful.io/keeps-role");
+        declared.is_some_and(|value| value == "true") && self.has_claims()
+    }
+
+    /// Whether its pods have any PVC.
+    pub fn has_claims(&self) -> bool {
+        !(self.claim_templates.is_empty() && self.plain_claims.is_empty())
     }
 
     /// The grace period of its pods, in seconds.

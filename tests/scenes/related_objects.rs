@@ -172,7 +172,7 @@ fn pdb_counts_the_pods_of_other_stateful_sets() {
     scale_down("2").expect_exit(0);
     let refused = scale_down("1").expect_exit(4);
     assert!(
-        refused.contains("replicas would be 1, and the PDB covers 3 other pods"),
+        refused.contains("replicas would be 1, and the PDB would cover 4 pods"),
         "{refused:?}"
     );
 }

@@ -3,11 +3,14 @@
 use serde_json::json;
 
 use crate::exec::prints;
-use crate::postgres::{answer_probes, postgres};
+use crate::postgres::{answer_probes, on_three_nodes, postgres};
 use crate::primary_volumes::dry_run;
 use crate::promotions::postgres_answer;
 use crate::restart::add_first_revision;
+use crate::routes::without_write_service;
 use crate::scene::Scene;
+
+const POSTGRES: &str = include_str!("../cluster/workloads/postgres.yaml");
 
 /// Each of them stops db-2, a replica.
 const STOPS: [&str; 5] = [
@@ -75,19 +78,32 @@ fn every_command_that_stops_a_member_gives_the_same_reason() {
 
 #[test]
 fn no_member_is_sent_to_a_node_that_cannot_attach_its_volume() {
-    let scene = Scene::new("db", "postgres:17", 3);
+    let scene = on_three_nodes(&POSTGRES.replace("local-path", "network"));
     answer_probes(&scene);
-    scene.cluster(|cluster| cluster.make_node("node-2"));
-    dry_run(&scene, "migrate db-2", 0, "node-2");
-    dry_run(&scene, "drain node-1 --allow downtime", 0, " move");
+    dry_run(&scene, "migrate db-2", 0, "db-2");
+    dry_run(&scene, "drain node-3", 0, "replica   move");
 
-    let mut drivers = scene.object("csinodes/node-2")["spec"]["drivers"].clone();
-    drivers[0]["allocatable"] = json!({"count": 0});
-    scene.patch("csinodes/node-2", json!({"spec": {"drivers": drivers}}));
+    for node in ["csinodes/node-1", "csinodes/node-2", "csinodes/node-3"] {
+        let mut drivers = scene.object(node)["spec"]["drivers"].clone();
+        drivers[0]["allocatable"] = json!({"count": 0});
+        scene.patch(node, json!({"spec": {"drivers": drivers}}));
+    }
     dry_run(&scene, "migrate db-2", 4, "volume limit");
-    let drain = scene.run(&["drain", "node-1", "--allow", "downtime", "--dry-run"]);
-    assert!(drain.contains("db-2"), "{drain:?}");
-    assert!(!drain.contains(" move"), "{drain:?}");
+    dry_run(&scene, "drain node-3", 0, "replica   stop");
+
+    let scene = without_write_service(scene);
+    dry_run(&scene, "drain node-1", 4, "could start on node-1 again");
+}
+
+#[test]
+fn no_command_expects_a_role_to_outlast_a_pod_without_a_pvc() {
+    let (manifest, _) = POSTGRES.split_once("  volumeClaimTemplates:").unwrap();
+    let volumes = "volumes:\n      - {name: data, emptyDir: {}}\n";
+    let scene = on_three_nodes(&manifest.replace("volumes:\n", volumes));
+    answer_probes(&scene);
+    for line in ["promote db", "restart db"] {
+        dry_run(&scene, line, 4, "PVC");
+    }
 }
 
 #[test]
@@ -112,7 +128,7 @@ fn an_inner_switchover_has_the_overrides_of_its_command() {
 fn every_changing_command_has_the_flags_that_refusals_suggest() {
     let scene = with_free_node();
     for line in STOPS.into_iter().chain(SWITCHOVERS) {
-        let flags = "--allow downtime --max-lag 64Mi --step-timeout 5m";
+        let flags = "--allow downtime --max-lag 64Mi --timeout 5m";
         dry_run(&scene, &format!("{line} {flags}"), 0, "db-");
     }
 }

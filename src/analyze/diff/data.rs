@@ -43,7 +43,7 @@ pub(super) fn predict(update: &Update<'_>) -> Vec<Prediction> {
     };
 
     let mut findings = predict(templates.of_server(old_server, new_server));
-    if old.claim_templates.is_empty() && old.plain_claims.is_empty() {
+    if !old.has_claims() {
         return findings;
     }
     if findings.is_empty() && !running.input.is_report {

@@ -146,6 +146,9 @@ pub(crate) fn check_persistent(situation: &Situation<'_>, member: &PodName) -> O
 }
 
 pub(crate) fn declare_hint(set: &Workload) -> Text {
+    if !set.has_claims() {
+        return "give each member a PVC, on which its role outlasts its pod".into();
+    }
     let annotate = kubectl(
         "annotate statefulset {} -n {} kubectl-stateful.io/keeps-role=true",
         &[&set.meta.name, &set.meta.namespace],

@@ -139,7 +139,7 @@ const EXEMPTIONS: &[Exemption] = &[
         because: "its image is supplied from outside, and may need root",
     },
     Exemption {
-        tests: "cassandra etcd* ga ga-* mq patroni",
+        tests: "cassandra etcd* ga ga-* mq* patroni",
         from: &[Condition::Restricted],
         because: "its image starts as root, and was not tried with another user; this covers \
                   helper pods that run as root",

@@ -292,7 +292,7 @@ pub(super) fn check_role_saved<'m>(
     let objection = Rule::RoleUndeclared.permanent(reason).requirement(
         "a new pod must keep the role of its member: with the old roles, writes are lost",
     );
-    if workload.claim_templates.is_empty() && workload.plain_claims.is_empty() {
+    if !workload.has_claims() {
         return Some(objection);
     }
     Some(objection.fix("start the server with a configuration file on its volume"))
