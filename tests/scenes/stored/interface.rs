@@ -78,6 +78,11 @@ impl Facts {
                 let defaults = flag.get_default_values().iter();
                 let defaults = defaults.map(|value| value.display()).join(",");
                 add(format!("takes a value, by default [{defaults}]"));
+                // The parser has no default for a flag whose absence matters to some command.
+                let help = flag.get_help().map(ToString::to_string).unwrap_or_default();
+                if let Some((_, stated)) = help.split_once("[default: ") {
+                    add(format!("takes a value, by default [{stated}"));
+                }
                 for value in flag.get_possible_values() {
                     add(format!("accepts {}", value.get_name()));
                 }
