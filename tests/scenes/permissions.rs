@@ -1,4 +1,4 @@
-//! The roles of docs/rbac.md are generated from the requests of the commands, and missing
+//! The roles in contrib are generated from the requests of the commands, and missing
 //! permissions are reported.
 //!
 //! `UPDATE_RBAC=1 cargo test --test scenes permissions -- --test-threads=1` writes their rules;
@@ -18,16 +18,14 @@ use crate::request::Permission;
 use crate::scene::Scene;
 
 const DOCS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/rbac.md");
+const BY_COMMAND: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/contrib/roles-by-command.yaml");
 
-/// Returns the permissions of some roles in docs/rbac.md.
+/// Returns the permissions of some roles in contrib/roles-by-command.yaml.
 fn documented(names: &[&str]) -> BTreeSet<Permission> {
-    let docs = std::fs::read_to_string(DOCS).unwrap();
-    let blocks = docs
-        .split("```")
-        .filter_map(|block| block.strip_prefix("yaml\n"));
-    let roles = blocks.flat_map(|block| serde_saphyr::from_multiple::<Value>(block).unwrap());
+    let file = std::fs::read_to_string(BY_COMMAND).unwrap();
+    let roles = serde_saphyr::from_multiple::<Value>(&file).unwrap();
     let mut permissions = BTreeSet::new();
-    for role in roles.filter(|role| {
+    for role in roles.iter().filter(|role| {
         names
             .iter()
             .any(|name| role["metadata"]["name"] == format!("kubectl-stateful-{name}"))
@@ -83,10 +81,10 @@ fn rules(permissions: &BTreeSet<Permission>) -> String {
     text
 }
 
-/// Generates the rules of a role in docs/rbac.md.
+/// Generates the rules of a role in contrib/roles-by-command.yaml.
 #[track_caller]
 fn generate(name: &str, permissions: &BTreeSet<Permission>) {
-    generate_in(DOCS, name, permissions);
+    generate_in(BY_COMMAND, name, permissions);
 }
 
 #[track_caller]

@@ -16,16 +16,13 @@ fn the_headings_of_the_documentation_are_the_codes_of_the_findings() {
 }
 
 #[test]
-fn every_finding_has_an_example_a_cause_and_a_command() {
+fn every_finding_has_an_example_a_cause_and_a_cure() {
     for section in include_str!("../../../docs/findings.md")
         .split("\n### ")
         .skip(1)
     {
-        for label in ["Example", "What is wrong", "What to run"] {
-            assert!(
-                section.contains(&format!("\n- **{label}**:")),
-                "{label}: {section}"
-            );
-        }
+        let paragraphs: Vec<&str> = section.split("\n\n").collect();
+        assert!(paragraphs[0].contains("\n> `"), "{section}");
+        assert!(paragraphs[2].starts_with("**Cure:** "), "{section}");
     }
 }

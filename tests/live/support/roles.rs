@@ -1,4 +1,4 @@
-//! The roles of docs/rbac.md and contrib/rbac.yaml, for a user who has nothing else.
+//! The roles in contrib, for a user who has nothing else.
 
 use std::path::Path;
 use std::process::Command;
@@ -10,15 +10,13 @@ use super::{ClusterObject, Namespace, command, run};
 /// The user who has the roles of contrib/rbac.yaml.
 pub(super) const OPERATOR: &str = "dba";
 
-/// Returns a role of docs/rbac.md: `status` for `kubectl-stateful-status`.
+/// Returns a role of contrib/roles-by-command.yaml: `status` for `kubectl-stateful-status`.
 #[track_caller]
 fn documented(name: &str) -> Value {
-    let blocks = include_str!("../../../docs/rbac.md")
-        .split("```")
-        .filter_map(|block| block.strip_prefix("yaml\n"));
-    let mut roles =
-        blocks.flat_map(|block| serde_saphyr::from_multiple::<Value>(block).expect("roles"));
+    let file = include_str!("../../../contrib/roles-by-command.yaml");
+    let roles = serde_saphyr::from_multiple::<Value>(file).expect("roles");
     roles
+        .into_iter()
         .find(|role| role["metadata"]["name"] == format!("kubectl-stateful-{name}"))
         .expect("a documented role")
 }

@@ -110,9 +110,9 @@ fn real_findings() -> Vec<Value> {
 
 fn example_line(message: &str) -> String {
     if message.contains('`') {
-        format!("- **Example**: ``{message} ``")
+        format!("> ``{message} ``")
     } else {
-        format!("- **Example**: `{message}`")
+        format!("> `{message}`")
     }
 }
 
