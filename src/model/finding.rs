@@ -4,8 +4,8 @@ use std::fmt;
 
 use serde::Serialize;
 
-use super::{Code, Command, PodName, Subject, Variant};
-use crate::phrase::{Quote, Text, text};
+use super::{Code, Command, PodName, Subject, Variant, Workload};
+use crate::phrase::{Quote, Text, agree, few, text};
 
 /// A problem of one object, and how to fix it.
 ///
@@ -131,6 +131,20 @@ impl Finding {
             form: Form::Sentence,
             ..Self::new(severity, code, subject, text)
         }
+    }
+
+    /// The finding that the parts of a database with these `names` have no second copy.
+    pub(crate) fn single_copy(
+        workload: &Workload,
+        (one, several): (&str, &str),
+        names: &[impl AsRef<str>],
+        predicate: &str,
+    ) -> Self {
+        let noun = if names.len() == 1 { one } else { several };
+        let (database, predicate) = (workload.database_display(), agree(names.len(), predicate));
+        let message = format!("{noun} {} of {database} {predicate}", few(names));
+        let subject = workload.database_subject();
+        Self::sentence(Severity::Warning, Code::SingleCopy, subject, message)
     }
 
     pub fn variant(self, variant: impl Into<Option<Variant>>) -> Self {

@@ -74,6 +74,31 @@ fn no_replica_of_mariadb_follows_across_a_gap() {
 }
 
 #[test]
+fn a_volume_of_mariadb_that_names_no_source_is_not_started() {
+    let db = install(MARIADB, "no-source", &mariadb_chart());
+    let old = volume_of(&db, 2);
+    db.kubectl("exec maria-2 -- rm /var/lib/mysql/master.info");
+    db.run("scale-down SET --replicas 2");
+    db.run("scale-up SET --replicas 3");
+    assert_ne!(volume_of(&db, 2), old);
+    assert_eq!(volume_state(&old), "Bound Retain");
+    db.assert_healthy("a member returns on a new volume");
+}
+
+#[test]
+fn an_only_redis_gets_a_replica_that_has_no_dns_name() {
+    let namespace = Namespace::new("no-name");
+    let manifest = redis("local-path");
+    let manifest = edited(&manifest, &[("replicas: 3", "replicas: 1")]);
+    namespace.start(&manifest, "redis", 1);
+    redis_cli(&namespace, "redis-0", "SET order 17");
+    namespace.job("scale-up redis --by 1");
+    let selector = namespace.field("service/redis", "{.spec.selector}");
+    assert!(selector.contains("redis-0"), "{selector}");
+    assert_eq!(redis_cli(&namespace, "redis-1", "GET order").trim(), "17");
+}
+
+#[test]
 fn mariadb_keeps_its_tables_and_the_name_of_its_primary_for_root() {
     let namespace = Namespace::new("maria-root");
     namespace.start(&workload("mariadb"), "maria", 3);

@@ -124,7 +124,11 @@ fn a_node_that_was_joined_by_hand_keeps_its_cluster_and_its_retained_messages() 
     let namespace = Namespace::new("mq-by-hand");
     let manifest = workload("rabbitmq")
         .replace("cluster_formation.", "# cluster_formation.")
-        .replace("replicas: 3", "replicas: 2");
+        .replace("replicas: 3", "replicas: 2")
+        .replace(
+            "env:\n",
+            "env:\n        - {name: RABBITMQ_ENABLED_PLUGINS, value: rabbitmq_mqtt}\n",
+        );
     namespace.start(&manifest, "mq", 2);
     eventually("the names of both nodes", || {
         let ping = ["rabbitmq-diagnostics", "-n", "rabbit@mq-0.mq", "ping"];
@@ -132,7 +136,7 @@ fn a_node_that_was_joined_by_hand_keeps_its_cluster_and_its_retained_messages() 
         (result.code == 0).then_some(()).ok_or(result.stderr)
     });
     let join = "rabbitmqctl stop_app && rabbitmqctl join_cluster rabbit@mq-0.mq && \
-                rabbitmqctl start_app && rabbitmq-plugins enable rabbitmq_mqtt";
+                rabbitmqctl start_app";
     in_pod(&namespace, "mq-1", &["sh", "-c", join]);
     let has_both = || {
         let status = in_pod(&namespace, "mq-0", &["rabbitmqctl", "eval", "nodes()."]);
@@ -159,13 +163,21 @@ fn a_node_that_was_joined_by_hand_keeps_its_cluster_and_its_retained_messages() 
 
     let allowed = [&down[..], &["--yes"]].concat();
     let mut change = Running::begin(&namespace, &allowed);
-    assert!(change.prints("(rabbitmq-upgrade drain): done"));
-    eventually("a node that is leaving", || {
-        let result = namespace.exec("mq-1", &["rabbitmq-diagnostics", "-q", "check_running"]);
-        (result.code != 0).then_some(()).ok_or(result.stdout)
-    });
-    change.signal("-INT");
-    let _ = change.end();
+    // After the preflight, so that the run stops between the reset and the removal of the pod.
+    assert!(change.prints("1/6 "));
+    change.signal("-STOP");
+    let policy = namespace.policy("no-scaling", "UPDATE", &["statefulsets/scale"], "false");
+    let is_denied = |expected: bool| {
+        let result = namespace.kubectl(&["scale", "sts/mq", "--replicas=2", "--dry-run=server"]);
+        let is_so = result.stderr.contains("no-scaling") == expected;
+        is_so.then_some(()).ok_or(result.stderr)
+    };
+    eventually("a policy", || is_denied(true));
+    change.signal("-CONT");
+    let stopped = change.end();
+    assert!(stopped.combined().contains("step 4 of 6"), "{stopped:?}");
+    drop(policy);
+    eventually("no policy", || is_denied(false));
     assert_eq!(namespace.replicas("mq"), 2);
     let undone = namespace.changes(&["undo", "mq", "--yes"]);
     assert!(undone.combined().contains("rejoins"), "{undone:?}");

@@ -294,23 +294,8 @@ fn check_single_copies(
         .map(|keyspace| keyspace.name.as_str())
         .collect();
     (!names.is_empty() && view.members.len() > 1).then(|| {
-        let (noun, has) = if names.len() == 1 {
-            ("keyspace", "has")
-        } else {
-            ("keyspaces", "have")
-        };
-        let message = format!(
-            "{noun} {} of {} {has} replication factor 1",
-            few(&names),
-            workload.database_display()
-        );
         let why = "rows are unavailable while their node is down, and lost if its volume is lost";
-        Finding::sentence(
-            Severity::Warning,
-            Code::SingleCopy,
-            workload.database_subject(),
-            message,
-        )
-        .why(why)
+        let nouns = ("keyspace", "keyspaces");
+        Finding::single_copy(workload, nouns, &names, "has replication factor 1").why(why)
     })
 }

@@ -99,24 +99,9 @@ fn check_single_copies(workload: &Workload, view: &ClusterView) -> Option<Findin
     let several = view.nodes.value().is_some_and(|rows| rows.len() > 1);
     let single = view.shards.value()?.unreplicated_indices();
     (several && !single.is_empty()).then(|| {
-        let (noun, has) = if single.len() == 1 {
-            ("index", "has")
-        } else {
-            ("indices", "have")
-        };
-        let message = format!(
-            "{noun} {} of {} {has} no replica shards (number_of_replicas 0)",
-            few(&single),
-            workload.database_display()
-        );
         let why = "shards are unavailable while their node is down, and lost if its volume is lost";
-        Finding::sentence(
-            Severity::Warning,
-            Code::SingleCopy,
-            workload.database_subject(),
-            message,
-        )
-        .why(why)
+        let lack = "has no replica shards (number_of_replicas 0)";
+        Finding::single_copy(workload, ("index", "indices"), &single, lack).why(why)
     })
 }
 

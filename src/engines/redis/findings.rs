@@ -577,25 +577,9 @@ fn masters_without_replica(workload: &Workload, view: &ClusterView<'_>) -> Optio
         .filter(|entry| !has_replica(&entry.node.id));
     let names: Vec<String> = alone.map(|entry| view.display_name(entry)).collect();
     (!names.is_empty() && view.nodes.len() > 1).then(|| {
-        let (noun, has) = if names.len() == 1 {
-            ("master", "has")
-        } else {
-            ("masters", "have")
-        };
-        let message = format!(
-            "{noun} {} of {} {has} no replica",
-            few(&names),
-            workload.database_display()
-        );
         let why =
             "their slots are unavailable while they are down, and there is no copy of their data";
-        Finding::sentence(
-            Severity::Warning,
-            Code::SingleCopy,
-            workload.database_subject(),
-            message,
-        )
-        .why(why)
+        Finding::single_copy(workload, ("master", "masters"), &names, "has no replica").why(why)
     })
 }
 

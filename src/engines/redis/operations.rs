@@ -87,6 +87,7 @@ operations! {
         => |args| server(include_str!("promotion/check-still-replica.sh"), args);
     DEMOTE = "redis.demote" (Host, Number, Host, Number)
         => |args| server(include_str!("promotion/demote.sh"), args);
+    FOLLOW = "redis.follow" (Host, Number) => |args| server(include_str!("follow.sh"), args);
     ROLE = "redis.role" () => |args| server(include_str!("promotion/role.sh"), args);
     CONFIGURE_REPLICA = "redis.configure-replica" (Path, Host, Number) => |args| {
         change_argv(
@@ -164,6 +165,7 @@ pub(super) const PIPES: &[(Definition, Definition)] = &[
     (EXPORT_CONFIGURATION, IMPORT_CONFIGURATION),
     (EXPORT_CONFIGURATION, ADOPT_CONFIGURATION),
     (ROLE, CONFIGURE_REPLICA),
+    (ROLE, FOLLOW),
     (SHOW_HISTORY, INSPECT_OLD_DATA),
     (SHOW_CONFIG, SEED_CONFIG),
 ];

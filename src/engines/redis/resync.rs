@@ -1,7 +1,9 @@
 //! Whether a member can start with an empty or outdated volume without a loss of data.
 
 use super::persistence::{new_mode_risk, new_path_risk, survives_restart};
-use super::promotion::{HELPER_POD_TIMEOUT, demote, is_on_pvc, is_replica, pod_replicates_from};
+use super::promotion::{
+    HELPER_POD_TIMEOUT, REPLICATION_TIMEOUT, is_on_pvc, is_replica, pod_replicates_from,
+};
 use super::removal::{check_no_cascade, replicating_check};
 use super::topology::{ProbedPod, ProbedPods, is_cluster, read_pods};
 use super::{only_sentinel, operations};
@@ -10,10 +12,8 @@ use crate::engine_api::{
     Addition, AdditionRequest, HelperTask, MemberServer, OldVolume, ProbeAnswers, Rebuild,
     RebuildRequest,
 };
-use crate::model::{Known, Member, Objection, PodName};
-use crate::plan::{AppliedWhen, Check, Step, Undo, When};
-
-const ALWAYS_FOLLOW: &str = "replicas always replicate from the current master";
+use crate::model::{ContainerName, Known, Member, Objection, PodName};
+use crate::plan::{Check, Effect, RouteIs, Step, Undo, When};
 
 /// Plans the rebuild of a replica. Many templates start their first ordinal as a master, and the
 /// others as its replicas.
@@ -62,13 +62,10 @@ pub(super) fn addition(answers: &ProbeAnswers<'_>, request: &AdditionRequest<'_>
     let name = request.name.as_str();
     let mut requires = request.has_started(master);
     requires.push(is_replica(name));
-    let follow = demote(request.workload, name, master, host, port);
     let follow = Step {
         when: When::UnlessApplied,
         requires,
-        applied_when: AppliedWhen::Observed(pod_replicates_from(name, master)),
-        undo: Undo::not_needed(ALWAYS_FOLLOW),
-        ..follow
+        ..follow(&request.name, &request.container, master, (host, port))
     };
     let Some(inspection) = inspection(request, master, &probed_pods) else {
         let why = "its files are unknown";
@@ -77,6 +74,29 @@ pub(super) fn addition(answers: &ProbeAnswers<'_>, request: &AdditionRequest<'_>
     Addition {
         after: vec![follow],
         ..inspection
+    }
+}
+
+/// Makes a member that has got a new pod a replica.
+fn follow(
+    member: &PodName,
+    container: &ContainerName,
+    master: &MemberServer,
+    (host, port): (&str, &str),
+) -> Step {
+    let effect = Effect::PipeToNewPod {
+        from: master.process(operations::ROLE.with(&[])),
+        member: member.clone(),
+        container: container.clone(),
+        description: format!("make {member} replicate from {}", master.pod.name),
+        operation: operations::FOLLOW.with(&[host, port]),
+    };
+    let follows = pod_replicates_from(member.as_str(), master);
+    let undo = Undo::not_needed("replicas always replicate from the current master");
+    Step {
+        // `kubectl apply` may have reverted the selector of a Service.
+        requires: vec![Check::Route(RouteIs::Avoiding(member.clone()))],
+        ..Step::observed(effect, follows, undo, REPLICATION_TIMEOUT)
     }
 }
 
@@ -133,12 +153,9 @@ fn attach(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Option<Re
         .as_deref()
         .filter(|file| is_on_pvc(request.workload, &master.container, file))
     else {
-        let undo = Undo::not_needed(ALWAYS_FOLLOW);
+        let step = follow(request.name, request.container, master, (host, port));
         return Some(Rebuild {
-            after: vec![Step {
-                undo,
-                ..demote(request.workload, name, master, host, port)
-            }],
+            after: vec![step],
             ..Rebuild::default()
         });
     };

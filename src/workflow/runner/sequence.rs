@@ -282,8 +282,8 @@ mod tests {
         let cases = [
             (0, None, "run", 0..1),
             (20, None, "run", 20..25),
-            (600, None, "not in sync", 60..71),
-            (600, Some(5), "not in sync", 5..7),
+            (600, None, "nothing was changed: not in sync", 60..71),
+            (600, Some(5), "nothing was changed: not in sync", 5..7),
             (0, Some(0), "the run exceeded --timeout", 0..1),
         ];
         for (refused_for, deadline, expected, seconds) in cases {

@@ -131,7 +131,8 @@ fn as_primary(server: Server) -> (&'static str, &'static str) {
             "true",
         ),
         Server::Mariadb => (
-            "rm -f /var/lib/mysql/master.info; exec docker-entrypoint.sh mariadbd --server-id=100 \
+            "rm -f /var/lib/mysql/master.info /var/lib/mysql/.my.cnf; \
+             exec docker-entrypoint.sh mariadbd --server-id=100 \
              --log-bin=binlog --relay-log=relay --innodb-buffer-pool-size=32M",
             "true",
         ),

@@ -239,7 +239,7 @@ impl Namespace {
             .ok();
     }
 
-    /// Denies an operation on core resources unless a CEL rule holds. The denial has the name.
+    /// Denies an operation on resources of core and apps unless a CEL rule holds. The denial has the name.
     pub(crate) fn policy(
         &self,
         name: &str,
@@ -265,7 +265,7 @@ impl Namespace {
                         "matchLabels": {"kubernetes.io/metadata.name": self.name},
                     },
                     "resourceRules": [{
-                        "apiGroups": [""],
+                        "apiGroups": ["", "apps"],
                         "apiVersions": ["v1"],
                         "operations": [operation],
                         "resources": resources,

@@ -22,6 +22,9 @@ const MAX_COMMANDS_FOR_WRITES: usize = 3;
 /// The answers to the questions of a failover.
 const FAILOVER_ANSWERS: &str = "--accept-loss any --allow node-off";
 
+/// The words for a second primary whose data the first one has too.
+const NOTHING_OWN: &str = "has no transaction that";
+
 /// The time in which a person reads an error.
 const READING_TIME: Duration = Duration::from_secs(5);
 
@@ -189,6 +192,10 @@ impl Namespace {
                 let hint = parts
                     .find(|part| part.starts_with("kubectl ") && *part != line && !is_read(part));
                 hinted = hint.map(str::to_owned);
+                // On a terminal, the person would type the name of the primary that stays.
+                if error.contains("only one primary can stay") && error.contains(NOTHING_OWN) {
+                    hinted = Some(format!("{line} --allow data-loss"));
+                }
                 std::thread::sleep(READING_TIME);
             }
         }

@@ -22,4 +22,7 @@ for file in "$dir"/*.[0-9][0-9][0-9][0-9][0-9][0-9]*; do
   done
 done
 if [ -z "$is_replica" ]; then failed "the old data has no relay log, and may be that of a primary"; fi
+# MariaDB starts as a primary without the file that names its source.
+set -- "$dir"/master*.info
+if [ -e "$dir/mysql/gtid_slave_pos.frm" ] && [ ! -e "$1" ]; then failed "the old data names no source, and would start as a primary"; fi
 report "the primary has the binary log that it has followed"

@@ -409,13 +409,7 @@ pub(super) fn rejoin<'s>(
 }
 
 /// Makes the old master a replica as soon as it responds.
-pub(in crate::engines::redis) fn demote(
-    set: &Workload,
-    from: &str,
-    to: &MemberServer,
-    host: &str,
-    port: &str,
-) -> Step {
+fn demote(set: &Workload, from: &str, to: &MemberServer, host: &str, port: &str) -> Step {
     let description = format!(
         "make {from} replicate from {} as soon as it responds",
         to.pod.name

@@ -15,7 +15,7 @@ use crate::plan::{AppliedWhen, Effect, Reversal, Step, Summary, Timeout, Undo};
 pub(super) const COMMAND_TIMEOUT: Timeout = Timeout::seconds(60);
 
 /// Timeout for a member to replicate from the new master, including a full sync.
-pub(super) const REPLICATION_TIMEOUT: Timeout = Timeout::seconds(180);
+pub(in crate::engines::redis) const REPLICATION_TIMEOUT: Timeout = Timeout::seconds(180);
 
 /// How long writes may be paused for the candidate, in milliseconds, before the master cancels the
 /// failover.

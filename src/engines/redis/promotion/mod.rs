@@ -39,7 +39,8 @@ use crate::engine_api::{
 use crate::model::{Applies, ContainerName, Known, Objection, PodName, Rule, Workload};
 pub(super) use check::{PromotionCheck, is_replica, pod_replicates_from};
 pub(super) use eligibility::is_on_pvc;
-pub(super) use failover::{HELPER_POD_TIMEOUT, demote};
+pub(super) use failover::HELPER_POD_TIMEOUT;
+pub(super) use failover_command::REPLICATION_TIMEOUT;
 pub(super) use repair::repair;
 pub(super) use sentinel_switchover::FENCE_REPLICAS;
 

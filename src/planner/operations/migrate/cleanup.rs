@@ -389,7 +389,7 @@ fn check_member(
     member: &PodName,
     has_old_volumes: bool,
 ) -> Option<Objection> {
-    let row = situation.rows().find(|row| row.pod == *member)?;
+    let row = situation.row_of(member)?;
     if let Some(claim) =
         current_claims(situation, member).find(|claim| claim.meta.deleting.is_some())
     {

@@ -367,9 +367,7 @@ pub(in crate::planner) fn check_free_space(
     replicas: u32,
 ) -> Vec<Objection> {
     let rule = |to_move: &str| format!("every remaining member must have space for {to_move}");
-    let row = situation
-        .rows()
-        .find(|row| row.pod == *pod && !row.claims.is_empty());
+    let row = situation.row_of(pod).filter(|row| !row.claims.is_empty());
     let used = || {
         row?.claims
             .iter()

@@ -411,7 +411,7 @@ fn every_reason_against_a_node_counts() {
         ""
     );
     assert_eq!(
-        reason(&|cluster| cluster.snapshot.csi_nodes.clear()),
+        reason(&|cluster| cluster.snapshot.csi_nodes.truncate(3)),
         format!("target: node-4: no CSI driver {DRIVER}")
     );
     let attached = |cluster: &mut TestCluster, count: usize| {
