@@ -215,7 +215,7 @@ impl TypedWords {
             (NameKind::Entry(entry), _) => self.connect.kubeconfig_names(entry),
             (_, Some(path)) => self.names_from_file(path, name_kind),
             // A StatefulSet cannot be selected by name across all namespaces.
-            (NameKind::StatefulSets, None) if self.namespaces.all_namespaces => Vec::new(),
+            (NameKind::StatefulSets, None) if self.namespaces.is_all => Vec::new(),
             (_, None) => {
                 let runtime = tokio::runtime::Builder::new_current_thread()
                     .enable_all()

@@ -387,7 +387,7 @@ impl NamespaceFlags {
         let given = |name: &Option<String>| name.clone().filter(|name| !name.is_empty());
         Namespaces {
             given: given(&self.namespace),
-            all_namespaces: self.all_namespaces,
+            is_all: self.all_namespaces,
             of_journals: given(&self.journal_namespace).map(Namespace::from),
             ..Namespaces::default()
         }

@@ -49,7 +49,7 @@ pub(crate) fn decode_manifests(
     default: &str,
 ) -> Result<(Namespace, Manifests), Failure> {
     let usage = |message: String| Failure::new(FailureKind::Usage, message);
-    if context.namespaces.all_namespaces {
+    if context.namespaces.is_all {
         return Err(usage(
             "this command works in one namespace: -A is not supported".into(),
         ));

@@ -39,5 +39,5 @@ pub(super) async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         replica: args.replica,
         queries: args.engine.queries(),
     };
-    exec::run(request, context).await
+    Box::pin(exec::run(request, context)).await
 }

@@ -49,5 +49,5 @@ pub(super) async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         yes: args.yes,
         queries: args.probes.queries(),
     };
-    report::run(request, context).await
+    Box::pin(report::run(request, context)).await
 }

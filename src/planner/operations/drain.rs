@@ -310,7 +310,7 @@ fn best_candidate(
         successors(situation, from, &promote, node, None).map_err(|refusal| refusal.objections)?;
     found.retain(|candidate| candidate.row.node.as_ref() != node);
 
-    let none = || {
+    let no_replica = || {
         let objection =
             Rule::NoReplica.permanent(format!("{} has no replica on another node", from.pod));
         let Some(replica) = replicas_of(situation, from).next() else {
@@ -320,7 +320,7 @@ fn best_candidate(
         let migrate = kubectl("stateful migrate {} -n {}", &names);
         vec![objection.fix(text!("move one first: {}", migrate))]
     };
-    let best = found.into_iter().next().ok_or_else(none)?;
+    let best = found.into_iter().next().ok_or_else(no_replica)?;
     if !best.is_eligible() {
         return Err(best.objections);
     }

@@ -45,7 +45,7 @@ pub(crate) struct Namespaces {
     /// `-n`
     pub(crate) given: Option<String>,
     /// `-A`
-    pub(crate) all_namespaces: bool,
+    pub(crate) is_all: bool,
     /// The namespace for journals, if one was given.
     pub(crate) of_journals: Option<Namespace>,
     /// The namespace that the manifests of `-f` name. It counts like `-n`.
@@ -62,7 +62,7 @@ impl Namespaces {
 
     /// The namespaces to read: from the flags, or from the kubeconfig context.
     pub(crate) fn scope(&self, cluster: &Cluster) -> Scope {
-        if self.all_namespaces {
+        if self.is_all {
             return Scope::All;
         }
         Scope::One(

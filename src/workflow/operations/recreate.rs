@@ -72,22 +72,22 @@ impl Job<'_> {
         let usage = |message: String| Failure::new(FailureKind::Usage, message);
         let scope = &Scope::One(self.namespace.clone());
         let mut sets = read_statefulsets(cluster, scope).await?.workloads;
-        let mut named = Vec::new();
+        let mut selected = Vec::new();
         for name in names {
             let (databases, _) = name.meaning(&sets, Wanted::Database)?;
             if databases.is_empty() || self.manifests.set(name.name.as_str()).is_some() {
-                named.push(name.name.0.clone());
+                selected.push(name.name.0.clone());
                 continue;
             }
             let own = sets
                 .iter()
                 .filter(|set| databases.iter().any(|one| set.is_called(one)));
-            named.extend(own.map(|set| set.meta.name.clone()));
+            selected.extend(own.map(|set| set.meta.name.clone()));
         }
         let wanted: Vec<&String> = if names.is_empty() {
             self.manifests.specs.keys().collect()
         } else {
-            named.iter().collect()
+            selected.iter().collect()
         };
         if let Some(name) = wanted
             .iter()

@@ -82,14 +82,14 @@ async fn resume_selected(
     }
     // No override applies: the command itself does the same, with the options of its user.
     if !run.has_resumable_sequence() {
-        if let Some(drain) = run.plan.drain() {
-            if Box::pin(drain::is_finished(runner, &run.plan, drain)).await {
-                runner.context.ui.status(&format!(
-                    "the drain of run {} has no member left to move",
-                    run.plan.id
-                ));
-                return Ok(());
-            }
+        if let Some(drain) = run.plan.drain()
+            && Box::pin(drain::is_finished(runner, &run.plan, drain)).await
+        {
+            runner.context.ui.status(&format!(
+                "the drain of run {} has no member left to move",
+                run.plan.id
+            ));
+            return Ok(());
         }
         let part = sequence.touches().iter().join(" and ");
         let message = format!(

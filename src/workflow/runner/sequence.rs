@@ -42,6 +42,7 @@ pub(crate) trait Runs {
 }
 
 /// What follows in a sequence.
+#[expect(clippy::large_enum_variant, reason = "a run is as large as a refusal")]
 pub(crate) enum Next<T> {
     Run(T),
     /// The next run is refused, but the members may only need time after the one before.

@@ -127,7 +127,7 @@ pub(crate) async fn find_all(
 
 /// Refuses names together with `-A`: a name is unique only in its namespace.
 pub(crate) fn require_one_namespace(names: &[Name], context: &Context) -> Result<(), Failure> {
-    if names.is_empty() || !context.namespaces.all_namespaces {
+    if names.is_empty() || !context.namespaces.is_all {
         return Ok(());
     }
     let message = "a StatefulSet cannot be selected by name across all namespaces";
@@ -268,7 +268,7 @@ pub(crate) async fn deleted_by_runs(
         .inspect_err(|why| {
             context
                 .ui
-                .detail(&format!("the journals are unknown ({why})"))
+                .detail(&format!("the journals are unknown ({why})"));
         })
         .unwrap_or_default()
 }

@@ -44,6 +44,7 @@ pub(crate) type Meaning = (Vec<WorkloadName>, Option<PodName>);
 pub(crate) struct Name {
     pub(crate) word: String,
     kind: Option<Kind>,
+    #[expect(clippy::struct_field_names, reason = "the word without its kind")]
     pub(crate) name: WorkloadName,
     ordinal: Option<u32>,
 }

@@ -181,7 +181,7 @@ impl StatusView<'_> {
             || self.request.output == Some(Output::Prometheus);
         if is_requested {
             None
-        } else if self.context.namespaces.all_namespaces {
+        } else if self.context.namespaces.is_all {
             Some("not queried for all namespaces (use --probe)".to_owned())
         } else if self.request.output == Some(Output::Name) {
             Some("not queried for a list of names".to_owned())

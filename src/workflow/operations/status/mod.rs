@@ -64,7 +64,7 @@ pub(crate) async fn run(request: Request, context: &Context) -> Result<(), Failu
     if !view.request.names.iter().any(Name::is_member) {
         match Box::pin(view.show_from_cluster(&cluster)).await {
             Err(failure) if failure.kind == FailureKind::Usage && !view.names.is_empty() => {
-                missing = Some(failure)
+                missing = Some(failure);
             }
             result => return result,
         }
@@ -172,7 +172,7 @@ impl StatusView<'_> {
     fn spans_namespaces(&self, snapshot: &Snapshot) -> bool {
         let all = match &self.request.from {
             Some(_) => self.context.namespaces.widest_scope() == Scope::All,
-            None => self.context.namespaces.all_namespaces,
+            None => self.context.namespaces.is_all,
         };
         all && !snapshot.workloads.is_empty()
     }

@@ -101,7 +101,7 @@ impl StatusView<'_> {
         };
         match (
             self.context.namespaces.explicit_namespace(),
-            self.context.namespaces.all_namespaces,
+            self.context.namespaces.is_all,
         ) {
             (_, true) => format!("No StatefulSet{with} in any namespace."),
             (Some(name), false) => format!("No StatefulSet{with} in namespace {name}."),
