@@ -6,6 +6,7 @@ use jiff::Timestamp;
 
 use crate::analyze::facts::places::Surveyed;
 use crate::analyze::facts::route::{Routes, future_pod};
+use crate::analyze::facts::scheduling::conflicts;
 use crate::analyze::facts::{Facts, Head, NodeIndex, PodState, Row};
 use crate::analyze::{Analysis, Criteria, is_kubelet_silent};
 use crate::engine_api::{Engine, ProbeAnswers, Recovery, RemovalRequest};
@@ -483,6 +484,12 @@ impl<'a> Situation<'a> {
     /// The node of a member.
     pub fn node_of(&self, member: &PodName) -> Option<&'a NodeName> {
         self.pod(member)?.node.as_ref()
+    }
+
+    /// Whether a node can run the next pod of a member, with these volumes.
+    pub(super) fn can_run(&self, member: &PodName, volumes: &[&Volume], node: &Node) -> bool {
+        let set = self.set_of(member.as_str());
+        conflicts(self.snapshot, set, volumes, node, &[member]).is_empty()
     }
 
     /// The row of a member in `status`.

@@ -76,21 +76,39 @@ fn every_command_that_stops_a_member_gives_the_same_reason() {
     }
 }
 
+fn fill_attachments(scene: &Scene, nodes: &[&str]) {
+    for node in nodes {
+        let object = format!("csinodes/{node}");
+        let mut drivers = scene.object(&object)["spec"]["drivers"].clone();
+        drivers[0]["allocatable"] = json!({"count": 0});
+        scene.patch(&object, json!({"spec": {"drivers": drivers}}));
+    }
+}
+
 #[test]
 fn no_member_is_sent_to_a_node_that_cannot_attach_its_volume() {
     let scene = on_three_nodes(&POSTGRES.replace("local-path", "network"));
     answer_probes(&scene);
     dry_run(&scene, "migrate db-2", 0, "db-2");
-    dry_run(&scene, "drain node-3", 0, "replica   move");
+    dry_run(&scene, "drain node-3", 0, "replica move");
 
-    for node in ["csinodes/node-1", "csinodes/node-2", "csinodes/node-3"] {
-        let mut drivers = scene.object(node)["spec"]["drivers"].clone();
-        drivers[0]["allocatable"] = json!({"count": 0});
-        scene.patch(node, json!({"spec": {"drivers": drivers}}));
-    }
+    fill_attachments(&scene, &["node-1", "node-2", "node-3"]);
     dry_run(&scene, "migrate db-2", 4, "volume limit");
-    dry_run(&scene, "drain node-3", 0, "replica   stop");
+    dry_run(&scene, "drain node-3", 0, "replica stop");
 
+    dry_run(
+        &without_write_service(scene),
+        "drain node-1",
+        4,
+        "volume limit",
+    );
+}
+
+#[test]
+fn no_drain_exchanges_volumes_with_which_the_primary_could_stay() {
+    let scene = on_three_nodes(&POSTGRES.replace("local-path", "network"));
+    answer_probes(&scene);
+    fill_attachments(&scene, &["node-2", "node-3"]);
     let scene = without_write_service(scene);
     dry_run(&scene, "drain node-1", 4, "could start on node-1 again");
 }

@@ -36,7 +36,7 @@ const TEMPORARY_DIRECTORIES: &[&str] = &[
 const TEMPORARY_NAMES: &[&str] = &[".cache", "cache", "log", "logs", "tmp"];
 
 /// Images of programs that keep only what they can fetch again.
-const CACHE_IMAGES: &[&str] = &["argocd", "memcached", "varnish"];
+const SCRATCH_IMAGES: &[&str] = &["argocd", "memcached", "varnish"];
 
 /// Beside a PVC that may hold the data, less than this may be settings that a start script writes.
 const SETTINGS_BYTES: u64 = 1 << 20;
@@ -102,7 +102,7 @@ impl Surveyed<'_> {
         let stores_nothing = self
             .member()
             .is_some_and(|member| member.stores_data == Known::Value(false));
-        if !has_files || stores_nothing || CACHE_IMAGES.contains(&server.image_base()) {
+        if !has_files || stores_nothing || SCRATCH_IMAGES.contains(&server.image_base()) {
             return Vec::new();
         }
 

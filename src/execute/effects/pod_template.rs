@@ -1,4 +1,4 @@
-//! What all pods that this program creates have from their member: see [`Origin`].
+//! What the helper and copy pods have from their member: see [`Origin`].
 //!
 //! These pods are created with the rights of the user, who may be exempt from admission rules that
 //! apply to the owner of the template. So only listed fields are copied, all of which the Pod

@@ -326,17 +326,15 @@ impl Scheduler<'_> {
                 continue;
             }
             let mut conflicts = conflicts(snapshot, set, &volumes, node, &leaving);
-            conflicts.retain(|conflict| match conflict {
-                Conflict::TooSmall(_) => false,
-                Conflict::Cordoned => is_scheduled && !rules.tolerates_cordon(),
-                Conflict::Taint(taint) => is_scheduled && !rules.tolerates(taint),
-                Conflict::NotReady
-                | Conflict::Deleting
-                | Conflict::NotSelected
-                | Conflict::Pinned(_)
-                | Conflict::NoDriver(_)
-                | Conflict::VolumeLimit { .. }
-                | Conflict::AntiAffinity { .. } => true,
+            // The admitted pod has the final requests and tolerations.
+            conflicts.retain(|conflict| {
+                if let Conflict::Taint(taint) = conflict {
+                    is_scheduled && !rules.tolerates(taint)
+                } else if *conflict == Conflict::Cordoned {
+                    is_scheduled && !rules.tolerates_cordon()
+                } else {
+                    !matches!(conflict, Conflict::TooSmall(_))
+                }
             });
             found.push(Reachable { node, conflicts });
         }

@@ -16,7 +16,6 @@ use serde::Serialize;
 use super::promote::{Method, Promote, successors};
 use super::restart::check_stop;
 use super::restart::member::replace;
-use crate::analyze::facts::scheduling::conflicts;
 use crate::analyze::facts::{PodState, Row};
 use crate::model::{Accepted, Node, NodeName, Objection, Overrides, PodName, Resource, Rule};
 use crate::phrase::{CommandLine, count, kubectl, list, text};
@@ -245,10 +244,8 @@ fn way(situation: &Situation<'_>, row: &Row, request: &Drain) -> Way {
         .volumes_of(set, &row.pod)
         .next()
         .is_some();
-    let fits = |node: &Node| {
-        node.name() != request.node
-            && conflicts(situation.snapshot, set, &volumes, node, &[&row.pod]).is_empty()
-    };
+    let fits =
+        |node: &Node| node.name() != request.node && situation.can_run(&row.pod, &volumes, node);
     let can_move = situation.snapshot.nodes.iter().any(fits);
     match (&row.node, request.for_good) {
         (None, _) => Way::Stopped,
@@ -329,8 +326,7 @@ fn best_candidate(
     let is_exchange = matches!(method, Ok(Method::Exchange(_)));
     // Only volumes that the node cannot use take the primary away from it.
     let volumes = situation.mounted_volumes(&best.row.pod);
-    let could_return =
-        |node: &Node| !node.unschedulable && volumes.iter().all(|one| one.is_accessible_from(node));
+    let could_return = |node: &Node| situation.can_run(&from.pod, &volumes, node);
     if is_exchange && situation.node(&request.node).is_some_and(could_return) {
         let (pod, node) = (&from.pod, &request.node);
         let reason = format!("after an exchange of volumes, {pod} could start on {node} again");

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::{MemberVolumes, target};
-use crate::analyze::facts::scheduling::conflicts;
+use crate::analyze::facts::scheduling::{Conflict, conflicts};
 use crate::model::{Node, Objection, PodName, Rule, Volume};
 use crate::phrase::{Text, few, kubectl, text};
 use crate::planner::Situation;
@@ -44,7 +44,7 @@ pub(super) fn objections(
             return Vec::new();
         }
         let mut rejected = rejected_nodes(situation, member);
-        if can_use_new_node(member)
+        if can_use_new_node(situation, member)
             && let Some(last) = rejected.pop()
         {
             rejected.push(last.fix(autoscaler_hint(situation, member)));
@@ -79,9 +79,12 @@ pub(super) fn objections(
     objections
 }
 
-/// Whether a node that an autoscaler adds could mount the volumes, and the present one still works.
-pub(super) fn can_use_new_node(member: &MemberVolumes<'_>) -> bool {
-    member.node.is_ready() && member.reattaches_all() && member.stays_on_network()
+/// Whether a node that an autoscaler adds could mount the volumes, and the member could return to
+/// its own if none comes.
+pub(super) fn can_use_new_node(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> bool {
+    let of_own = conflicts_with(situation, member, member.node);
+    let can_return = of_own.iter().all(|one| *one == Conflict::Cordoned);
+    can_return && member.reattaches_all() && member.stays_on_network()
 }
 
 /// An autoscaler adds a node only for a pending pod.
@@ -149,6 +152,15 @@ pub(super) fn rejection_reasons(
     member: &MemberVolumes<'_>,
     node: &Node,
 ) -> Vec<String> {
+    let found = conflicts_with(situation, member, node);
+    found.iter().map(ToString::to_string).collect()
+}
+
+fn conflicts_with<'a>(
+    situation: &Situation<'a>,
+    member: &MemberVolumes<'_>,
+    node: &'a Node,
+) -> Vec<Conflict<'a>> {
     let is_copied = |volume: &&Volume| {
         let mut own = member.volumes.iter();
         own.any(|own| own.is_replaced && own.volume.meta.uid == volume.meta.uid)
@@ -163,9 +175,6 @@ pub(super) fn rejection_reasons(
         node,
         &[pod],
     )
-    .iter()
-    .map(ToString::to_string)
-    .collect()
 }
 
 /// A note that the scheduler chooses the node.

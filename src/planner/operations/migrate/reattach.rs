@@ -30,11 +30,9 @@ pub(super) fn node_wait(
     request: &Migrate,
     is_dispensable: bool,
 ) -> Option<Timeout> {
-    let can_return = !member.node.unschedulable
-        && !request.is_cordoned_first
-        && fit::rejection_reasons(situation, member, member.node).is_empty();
+    let can_return = !member.node.unschedulable && !request.is_cordoned_first;
     let needs_node = request.to.is_none() && fit::candidates(situation, member).is_empty();
-    if !needs_node || !can_return || !fit::can_use_new_node(member) {
+    if !needs_node || !can_return || !fit::can_use_new_node(situation, member) {
         return None;
     }
 

@@ -83,7 +83,7 @@ impl<'a> MemberVolumes<'a> {
         let is_rebuild = (request.may_stay && request.strategy == Strategy::Rebuild) || is_absent;
         let adjusted = |mut member: Self| {
             let node = member.node;
-            let can_stay = node.is_ready() && !node.unschedulable;
+            let can_stay = situation.can_run(name, &[], node);
             member.is_absent = is_absent;
             let is_target = match &request.to {
                 Some(to) => *to == node.name(),

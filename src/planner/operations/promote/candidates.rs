@@ -85,10 +85,7 @@ pub fn candidates(situation: &Situation<'_>, request: &Promote) -> Result<Vec<Ca
             objections,
         });
     }
-    found.sort_by_key(|candidate| {
-        let is_full = full_volume::is_full(situation, &candidate.row.pod);
-        (!candidate.is_eligible(), is_full, rank(&candidate.row))
-    });
+    found.sort_by_key(|one| order(situation, one, None, rank(&one.row)));
     Ok(found)
 }
 
@@ -111,18 +108,23 @@ pub(in crate::planner) fn successors(
     for candidate in &mut found {
         candidate.objections.retain(|one| Some(one.rule) != cured);
     }
-    found.sort_by_key(|candidate| {
-        let row = &candidate.row;
-        let is_closed_out = closing.is_some() && row.node.as_ref() == closing;
-        let (is_asynchronous, _lag, ordinal) = rank(row);
-        (
-            !candidate.is_eligible(),
-            is_closed_out,
-            is_asynchronous,
-            ordinal,
-        )
+    found.sort_by_key(|one| {
+        let (is_asynchronous, _lag, ordinal) = rank(&one.row);
+        order(situation, one, closing, (is_asynchronous, 0, ordinal))
     });
     Ok(found)
+}
+
+/// The order of the candidates of every command, the best first.
+fn order(
+    situation: &Situation<'_>,
+    candidate: &Candidate,
+    closing: Option<&NodeName>,
+    rank: (bool, u64, u32),
+) -> impl Ord + use<> {
+    let is_closed_out = closing.is_some() && candidate.row.node.as_ref() == closing;
+    let is_full = full_volume::is_full(situation, &candidate.row.pod);
+    (!candidate.is_eligible(), is_closed_out, is_full, rank)
 }
 
 fn objections(situation: &Situation<'_>, to: &PodName, request: &Promote) -> Vec<Objection> {

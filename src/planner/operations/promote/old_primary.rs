@@ -69,15 +69,8 @@ pub(in crate::planner) fn replace_pod(
 ) -> Option<Step> {
     let set = situation.workload;
     let pod = situation.pod(member)?;
-    let node = situation
-        .snapshot
-        .nodes
-        .iter()
-        .find(|node| Some(node.name()) == pod.node)?;
-    let rules = &set.template.scheduling;
-    let is_schedulable = !node.unschedulable
-        && rules.selects(node)
-        && node.taints.iter().all(|taint| rules.tolerates(taint));
+    let node = situation.node(pod.node.as_ref()?)?;
+    let is_schedulable = situation.can_run(member, &[], node);
     let is_same = pod.meta.labels.get(REVISION_LABEL)
         == Some(&situation.database.head.update_revision)
         && !pod
