@@ -239,7 +239,8 @@ impl Namespace {
             .ok();
     }
 
-    /// Denies an operation on resources of core and apps unless a CEL rule holds. The denial has the name.
+    /// Denies an operation on resources of core and apps unless a CEL rule holds. The denial has
+    /// the name.
     pub(crate) fn policy(
         &self,
         name: &str,
