@@ -117,7 +117,7 @@ fn keyspace(line: &str) -> Result<Keyspace, String> {
         _ => Replication::Other(identifier(class)),
     };
     Ok(Keyspace {
-        name: name.to_owned(),
+        name: identifier(name),
         replication,
     })
 }

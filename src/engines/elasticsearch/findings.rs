@@ -97,7 +97,8 @@ fn check_health(workload: &Workload, view: &ClusterView) -> Option<Finding> {
 
 fn check_single_copies(workload: &Workload, view: &ClusterView) -> Option<Finding> {
     let several = view.nodes.value().is_some_and(|rows| rows.len() > 1);
-    let single = view.shards.value()?.unreplicated_indices();
+    let indices = view.shards.value()?.unreplicated_indices();
+    let single: Vec<String> = indices.into_iter().map(identifier).collect();
     (several && !single.is_empty()).then(|| {
         let why = "shards are unavailable while their node is down, and lost if its volume is lost";
         let lack = "has no replica shards (number_of_replicas 0)";

@@ -6,6 +6,7 @@ use super::client::{Query, output_of};
 use super::findings;
 use super::removal::rejoin_hint;
 use super::status::{ListedMember, Status, hex, host};
+use crate::engine_api::answer::identifier;
 use crate::engine_api::probed;
 use crate::engine_api::voting_group::{
     MemberReport, RaftRole, RoleNames, VotingGroup, VotingMember,
@@ -122,7 +123,7 @@ fn voting_member(row: &ListedMember) -> VotingMember {
     let id = hex(row.id);
     VotingMember {
         name: if is_started {
-            format!("{} ({id})", row.name)
+            format!("{} ({id})", identifier(&row.name))
         } else {
             format!("{id} (never started)")
         },

@@ -485,7 +485,7 @@ fn group(row: &Row) -> Option<GroupRow> {
     Some(GroupRow {
         uuid,
         host: column("MEMBER_HOST"),
-        state: column("MEMBER_STATE"),
+        state: answer::identifier(&column("MEMBER_STATE")),
         role: column("MEMBER_ROLE"),
     })
 }

@@ -272,7 +272,7 @@ pub(super) fn lag_bytes(primary: &Server, channel: &Channel) -> Known<u64> {
     };
     Known::or_unknown(
         primary.bytes_after(file, *position),
-        &format!("the primary has no binary log file {file}"),
+        &format!("the primary has no binary log file {}", identifier(file)),
     )
 }
 

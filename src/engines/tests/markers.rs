@@ -292,6 +292,7 @@ impl Printed {
     fn fault(&self) -> Option<String> {
         let texts = self.texts.iter().map(|(_, text)| text.as_str());
         for text in texts.chain(self.screens.lines()) {
+            let text = &without_escaped_names(text);
             if ["zqsecret", "`zq4", "\u{1b}"]
                 .iter()
                 .any(|part| text.contains(part))
@@ -305,6 +306,12 @@ impl Printed {
     }
 }
 
+/// The name of a setting is escaped to a single word, which is neither a URL nor an assignment.
+fn without_escaped_names(text: &str) -> String {
+    let is_escaped = |word: &str| word.contains("zq6:[2f][2f]");
+    text.split(' ').filter(|word| !is_escaped(word)).join(" ")
+}
+
 fn is_data(place: &str, text: &str) -> bool {
     let is_one_name = |part: &str| part.matches(TAG).count() <= 1 && !part.contains("zq6:");
     if matches!(place.rsplit('.').next(), Some("command" | "next")) {
@@ -314,6 +321,7 @@ fn is_data(place: &str, text: &str) -> bool {
     if place.ends_with(".quotes.text") {
         return true;
     }
+    let text = without_escaped_names(text);
     let own = text.split("log: ").next().unwrap_or_default();
     let own = own.replace("\\\"", "'");
     let has_command = own
