@@ -150,6 +150,10 @@ fn invalid_keys(error: &Error) -> Fault {
 
 /// AES-128 first, the fastest with AES instructions: encryption must not be slower than the disk.
 /// `ChaCha20` is for machines without them.
+#[expect(
+    deprecated,
+    reason = "the post-quantum provider needs a second, large C library in every copy of the mover"
+)]
 fn crypto() -> Arc<CryptoProvider> {
     let suites = vec![
         provider::cipher_suite::TLS13_AES_128_GCM_SHA256,

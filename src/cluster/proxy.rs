@@ -100,7 +100,7 @@ fn is_excepted(server: &Uri, exceptions: &str) -> bool {
         || Matcher::builder()
             .all(any)
             .no(hosts.join(","))
-            .build()
+            .build_lossy()
             .intercept(server)
             .is_none()
 }

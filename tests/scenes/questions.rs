@@ -89,7 +89,8 @@ fn an_answer_that_wraps_does_not_repeat_the_question() {
     running.send_keys(&format!("{}\r", "no".repeat(50)));
     let output = running.wait().expect_exit(4);
 
-    let mut terminal = vt100::Parser::new(100, 80, 0);
+    let rows = 100.try_into().unwrap();
+    let mut terminal = vt100::Parser::new(rows, 80.try_into().unwrap(), 0);
     terminal.process(output.stdout.as_bytes());
     let screen = terminal.screen().contents();
     assert_eq!(screen.matches("[y/N]").count(), 1, "{screen}");

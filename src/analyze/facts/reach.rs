@@ -86,7 +86,7 @@ impl<'a> NodeIndex<'a> {
         };
         of_terms()
             .all_equal_value()
-            .unwrap_or_else(|differing| differing.map_or(Reach::Anywhere, |_| Reach::SomeNodes))
+            .unwrap_or_else(|differing| differing.0.map_or(Reach::Anywhere, |_| Reach::SomeNodes))
     }
 
     fn reach_of_term(&self, term: &'a NodeTerm) -> Reach<'a> {

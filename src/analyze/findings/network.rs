@@ -148,8 +148,8 @@ fn check_policies(database: &DatabaseContext<'_>, ports: &[u16]) -> Option<Findi
     let pairs = sample
         .iter()
         .copied()
-        .tuple_combinations()
-        .map(|(first, later)| (later, first));
+        .array_combinations()
+        .map(|[first, later]| (later, first));
     sample
         .iter()
         .copied()

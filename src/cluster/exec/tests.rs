@@ -46,7 +46,6 @@ async fn read_until(socket: &mut Socket, text: &str) -> String {
 /// Accepts a request for exec, and returns its path.
 async fn accept(stream: TcpStream) -> (Socket, String) {
     let mut path = String::new();
-    #[expect(clippy::result_large_err, reason = "the type of the library")]
     let accept = |request: &Request, mut response: Response| {
         path = request.uri().to_string();
         response.headers_mut().insert(
@@ -213,7 +212,7 @@ async fn a_command_that_is_not_started_or_loses_its_connection_ends_at_once() {
 /// Each shell answers twice with the number of its connection. Then the first ends with its
 /// container, and the others hang.
 async fn serve_shells(listener: TcpListener) {
-    for number in 1.. {
+    for number in 1..=u32::MAX {
         let (mut socket, path) = accept(listener.accept().await.unwrap().0).await;
         let delimiter = form_urlencoded::parse(path.as_bytes())
             .find(|(_, word)| word.starts_with("end-"))

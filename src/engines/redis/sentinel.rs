@@ -253,12 +253,12 @@ impl<'a> Record<'a> {
 fn records(text: &str) -> Vec<Record<'_>> {
     let lines: Vec<&str> = text.lines().map(str::trim_end).collect();
     let mut records: Vec<Record<'_>> = Vec::new();
-    for pair in lines.chunks_exact(2) {
-        if pair[0] == "name" {
+    for &[name, value] in lines.as_chunks().0 {
+        if name == "name" {
             records.push(Record(Vec::new()));
         }
         if let Some(record) = records.last_mut() {
-            record.0.push((pair[0], pair[1]));
+            record.0.push((name, value));
         }
     }
     records

@@ -33,7 +33,8 @@ fn pages() -> Vec<(PathBuf, String)> {
 
 /// The text that remains on a terminal. Lines that only the terminal has wrapped are joined.
 fn visible(output: &str) -> String {
-    let mut terminal = vt100::Parser::new(200, 80, 0);
+    let rows = 200.try_into().unwrap();
+    let mut terminal = vt100::Parser::new(rows, 80.try_into().unwrap(), 0);
     terminal.process(output.as_bytes());
     terminal
         .screen()
