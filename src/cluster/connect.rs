@@ -209,8 +209,7 @@ fn to_cluster_error(
         .unwrap_or("user.exec of the kubeconfig");
     let install_hint = plugin
         .and_then(|plugin| plugin.install_hint.as_deref())
-        .map(str::trim)
-        .unwrap_or_default();
+        .map_or_default(str::trim);
     let why = describe_auth(error, name);
     let install_hint = if install_hint.is_empty() {
         String::new()

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use super::{Cause, Cluster, ClusterError, connect};
 
 /// How long an API server may be away or overloaded. No error is retried for longer.
-const MAX_ABSENCE: Duration = Duration::from_secs(5 * 60);
+const MAX_ABSENCE: Duration = Duration::from_mins(5);
 
 /// How long after its absence an API server may reject requests: its caches of service accounts and
 /// roles are empty at first.

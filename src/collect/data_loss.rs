@@ -20,8 +20,7 @@ pub async fn measure_data_loss(
     let namespace = snapshot
         .workloads
         .first()
-        .map(|workload| workload.meta.namespace.clone())
-        .unwrap_or_default();
+        .map_or_default(|workload| workload.meta.namespace.clone());
     let name = PodName(pod.name);
     let answer = cluster.exec(&namespace, &name, probe, TIMEOUT).await;
     snapshot.probes.push(ProbeOutput {

@@ -247,8 +247,7 @@ pub(crate) fn unlisted_member(engine: &Engine, pod: &PodName) -> Finding {
     let command = engine
         .addition
         .manual_command
-        .map(|command| format!("; `{command}` adds it"))
-        .unwrap_or_default();
+        .map_or_default(|command| format!("; `{command}` adds it"));
     non_member_finding(
         pod,
         "is running but is not in the cluster",
@@ -262,8 +261,7 @@ pub(crate) fn separate_cluster(engine: &Engine, pod: &PodName, evidence: &str) -
     let command = engine
         .addition
         .manual_command
-        .map(|command| format!(" (`{command}`)"))
-        .unwrap_or_default();
+        .map_or_default(|command| format!(" (`{command}`)"));
     Finding::new(
         Severity::Critical,
         Code::SeparateCluster,

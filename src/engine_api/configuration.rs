@@ -97,8 +97,7 @@ impl Configurator {
             Places::Exact => "",
         };
         let initialized = initialized_before_restart(pod, &probe.container)
-            .map(|time| time.as_second().to_string())
-            .unwrap_or_default();
+            .map_or_default(|time| time.as_second().to_string());
         let run_first = match places {
             Places::Estimated => format!(
                 "{{ part_errors=$(first_part \"$@\" 2>&1 >&4); }} 4>&1\n\

@@ -58,8 +58,7 @@ impl Evidence {
     pub(crate) fn image(container: &ContainerSpec) -> Self {
         let tag = container
             .image_tag()
-            .map(|tag| format!(":{tag}"))
-            .unwrap_or_default();
+            .map_or_default(|tag| format!(":{tag}"));
         Self::Image(name_or_quote(format!("{}{tag}", container.image_base())))
     }
 

@@ -99,8 +99,8 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             return Ok(Applied::No);
         }
 
-        let reads = RequiredReads::of(checks)
-            .and(applied_when.map(Check::required_reads).unwrap_or_default());
+        let reads =
+            RequiredReads::of(checks).and(applied_when.map_or_default(Check::required_reads));
         let can_defer_probes = reads.runs_probes() && applied_when.is_none();
         let mut wait = Wait::start(self.plan, index, "reading the state of the StatefulSet");
         let mut pause = FIRST_PAUSE;
@@ -556,8 +556,7 @@ impl Wait {
 
         let unresponsive = target
             .unresponsive_server()
-            .map(|unresponsive| format!("; {unresponsive}"))
-            .unwrap_or_default();
+            .map_or_default(|unresponsive| format!("; {unresponsive}"));
         (options.report)(self.event(text!("{}{unresponsive}", self.explained())));
     }
 }

@@ -257,9 +257,7 @@ fn has_expired(lease: &StoredLease, now: Timestamp) -> bool {
 }
 
 fn locked_error(lease: &StoredLease) -> JournalError {
-    let since = acquire_time(lease)
-        .map(|at| format!("{at:.6}"))
-        .unwrap_or_default();
+    let since = acquire_time(lease).map_or_default(|at| format!("{at:.6}"));
     JournalError::Locked {
         holder: quote_author(holder(lease)),
         since,

@@ -86,7 +86,7 @@ impl Journals<'_> {
             reason,
             other_version,
             changes: in_effect.changes(),
-            members: set.map(|set| goal.members(set)).unwrap_or_default(),
+            members: set.map_or_default(|set| goal.members(set)),
             debugged: run.plan.debug_target().map(|target| target.member.clone()),
             not_started: run.member_not_started().cloned(),
             awaited_node: in_effect.awaited_node(),

@@ -301,8 +301,7 @@ impl fmt::Display for Accepted {
         let word = self
             .rule
             .allow()
-            .map(|word| format!(" by --allow {word}"))
-            .unwrap_or_default();
+            .map_or_default(|word| format!(" by --allow {word}"));
         write!(f, "overridden{word}: {}", self.reason)
     }
 }

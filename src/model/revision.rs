@@ -72,11 +72,10 @@ fn startup(container: &Value) -> Vec<&Value> {
         "server-id",
         "cluster",
     ];
-    let script = Some(&container["args"]).filter(|_| {
-        !container["command"].is_null()
-            || container["args"][0].as_str().is_some_and(is_other_program)
-            || options.iter().any(|option| args.contains(option))
-    });
+    let args_matter = !container["command"].is_null()
+        || container["args"][0].as_str().is_some_and(is_other_program)
+        || options.iter().any(|option| args.contains(option));
+    let script = args_matter.then_some(&container["args"]);
     let variables = container["env"]
         .as_array()
         .into_iter()

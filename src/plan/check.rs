@@ -333,6 +333,6 @@ impl EngineCheck {
 
     /// Returns a parameter; empty if there is none of that name.
     pub fn param(&self, key: &str) -> &str {
-        self.params.get(key).map(String::as_str).unwrap_or_default()
+        self.params.get(key).map_or_default(String::as_str)
     }
 }

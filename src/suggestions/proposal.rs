@@ -107,10 +107,7 @@ pub(super) fn note_refused_changes(
         rollout_objections(&situation, &restart)
     };
     let mut members = report.rows.iter().filter(|row| row.wanted).rev();
-    let mut common = members
-        .next()
-        .map(objections_to_restart)
-        .unwrap_or_default();
+    let mut common = members.next().map_or_default(objections_to_restart);
     let is_shown = |rule: Rule| {
         let mut in_column_safe = report.rows.iter().flat_map(|row| &row.objections);
         SHOWN_IN_HEAD.contains(&rule) || in_column_safe.any(|shown| shown.rule == rule)
@@ -155,10 +152,7 @@ fn judge(command: &str, objections: &[Objection]) -> Verdict {
         objections.first(),
     ) {
         (Some(Objection { reason, fix, .. }), _) => {
-            let fix = fix
-                .as_ref()
-                .map(|fix| text!("; {}", fix))
-                .unwrap_or_default();
+            let fix = fix.as_ref().map_or_default(|fix| text!("; {}", fix));
             Verdict::Withheld(text!("`{command}` refuses that now: {reason}{}", fix))
         }
         (None, Some(first)) => Verdict::Withheld(text!(
@@ -489,8 +483,7 @@ fn claim_template(set: &Workload, named: Option<&String>) -> Option<String> {
 fn rollout_objections(situation: &Situation<'_>, restart: &Restart) -> Vec<Objection> {
     planner::outline(situation, restart)
         .err()
-        .map(|refusal| refusal.objections)
-        .unwrap_or_default()
+        .map_or_default(|refusal| refusal.objections)
 }
 
 fn migration_objections(
@@ -505,8 +498,5 @@ fn migration_objections(
 
 fn objections_to(plan: Result<Plan, Refusal>) -> Vec<Objection> {
     let verified = plan.and_then(|plan| planner::require_verified_engine(plan, false));
-    verified
-        .err()
-        .map(|refusal| refusal.objections)
-        .unwrap_or_default()
+    verified.err().map_or_default(|refusal| refusal.objections)
 }

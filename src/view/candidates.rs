@@ -165,8 +165,7 @@ fn lag(candidate: &Candidate) -> Cell {
     let delay = lag
         .delay_ms
         .value()
-        .map(|delay| format!(" {}", phrase::delay(*delay)))
-        .unwrap_or_default();
+        .map_or_default(|delay| format!(" {}", phrase::delay(*delay)));
     Cell::new(format!("{}{delay}", phrase::bytes(*behind)))
 }
 

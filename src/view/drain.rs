@@ -74,8 +74,7 @@ pub fn members(outline: &Outline, screen: &Screen) -> String {
     let cluster = outline
         .cluster
         .as_ref()
-        .map(|cluster| format!(" ({cluster})"))
-        .unwrap_or_default();
+        .map_or_default(|cluster| format!(" ({cluster})"));
     let (members, databases) = (
         count(outline.members().count(), "member"),
         count(outline.databases.len(), "database"),

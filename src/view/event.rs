@@ -7,10 +7,7 @@ use crate::plan::{Event, Goal, Plan};
 /// terminating`. Only steps that were shown are `numbered`.
 pub fn line(event: &Event, plan: &Plan, numbered: bool, flags: &Flags) -> String {
     let step = |at: usize| {
-        let effect = plan
-            .step(at)
-            .map(|step| step.effect.to_string())
-            .unwrap_or_default();
+        let effect = plan.step(at).map_or_default(|step| step.effect.to_string());
         if numbered {
             format!("{}/{} {effect}", at + 1, plan.step_count())
         } else {

@@ -121,10 +121,7 @@ fn reach(shown: &Plan, footprint: &Footprint<'_>) -> Vec<Line> {
     }
     lines.push(("touches", names(&touches(&footprint.effects()))));
 
-    let beyond = footprint
-        .sequence
-        .map(Sequence::touches)
-        .unwrap_or_default();
+    let beyond = footprint.sequence.map_or_default(Sequence::touches);
     if !beyond.is_empty() {
         let label = if shown.drain().is_some() {
             "skipped"

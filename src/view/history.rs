@@ -128,10 +128,7 @@ fn operation(goal: &Goal) -> String {
 
 /// The user who started a run, without the process ID, which matters only while it runs.
 pub(super) fn started_by(run: &Run) -> String {
-    let author = run
-        .opened()
-        .map(|entry| entry.author.as_str())
-        .unwrap_or_default();
+    let author = run.opened().map_or_default(|entry| entry.author.as_str());
     let user = author.split(" pid ").next().unwrap_or_default();
     if run.is_foreign() {
         quote_author(user)

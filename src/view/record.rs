@@ -207,7 +207,7 @@ impl Record {
                 member: member.map(str::to_owned),
                 number: index + 1,
                 total: plan.step_count(),
-                text: effect.map(ToString::to_string).unwrap_or_default(),
+                text: effect.map_or_default(ToString::to_string),
             }
         };
         match event.clone() {

@@ -105,7 +105,7 @@ fn item(set: WorkloadRef, line: &Line) -> Item {
         updated_at: run.and_then(|run| run.entries.last()).map(time),
         outcome,
         why,
-        steps: run.map(steps).unwrap_or_default(),
+        steps: run.map_or_default(steps),
     }
 }
 

@@ -453,7 +453,7 @@ impl From<Container> for model::ContainerSpec {
             .readiness_probe
             .as_ref()
             .and_then(|probe| probe.handler.as_ref()?.exec.as_ref());
-        let probe = probe.map(|exec| exec.command.join(" ")).unwrap_or_default();
+        let probe = probe.map_or_default(|exec| exec.command.join(" "));
         let startup_delay = raw
             .startup_probe
             .as_ref()
@@ -506,13 +506,11 @@ impl From<Container> for model::ContainerSpec {
             requests: raw
                 .resources
                 .as_ref()
-                .map(|all| amounts(&all.requests))
-                .unwrap_or_default(),
+                .map_or_default(|all| amounts(&all.requests)),
             limits: raw
                 .resources
                 .as_ref()
-                .map(|all| amounts(&all.limits))
-                .unwrap_or_default(),
+                .map_or_default(|all| amounts(&all.limits)),
             name: name_or_quote(raw.name).into(),
             image: name_or_quote(raw.image),
             ports: raw

@@ -61,8 +61,7 @@ impl Object for Node {
             allocatable: self
                 .status
                 .as_ref()
-                .map(|status| amounts(&status.allocatable))
-                .unwrap_or_default(),
+                .map_or_default(|status| amounts(&status.allocatable)),
             unschedulable: spec.unschedulable,
             taints: spec
                 .taints
@@ -135,7 +134,7 @@ impl Object for Pdb {
             observed: status.observed_generation >= metadata.generation,
             meta: metadata.into_annotated(),
             has_selector: spec.selector.is_some(),
-            selector: spec.selector.map(Into::into).unwrap_or_default(),
+            selector: spec.selector.map_or_default(Into::into),
             min_available: spec.min_available.map(|value| value.to_text()),
             max_unavailable: spec.max_unavailable.map(|value| value.to_text()),
             always_evicts_unready: spec.unhealthy_pod_eviction_policy.as_deref()

@@ -199,10 +199,7 @@ fn a_truncated_page_is_an_error_or_has_fewer_objects_and_never_panics() {
     let whole = page(&[pod.clone(), pod], "");
     for end in 0..whole.len() {
         let mut snapshot = Snapshot::default();
-        for item in open_protobuf_page(whole.slice(..end))
-            .map(|(items, _)| items)
-            .unwrap_or_default()
-        {
+        for item in open_protobuf_page(whole.slice(..end)).map_or_default(|(items, _)| items) {
             let _ = read_protobuf::<Pod>(item, &mut snapshot);
         }
         assert!(snapshot.pods.len() <= 2, "cut at {end}");

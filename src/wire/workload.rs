@@ -155,7 +155,7 @@ impl Object for Deployment {
     fn store(self, snapshot: &mut Snapshot) {
         let spec = self.spec.unwrap_or_default();
         let pods = spec.template.unwrap_or_default();
-        let claims = pods.spec.as_ref().map(PodSpec::claims).unwrap_or_default();
+        let claims = pods.spec.as_ref().map_or_default(PodSpec::claims);
         if claims.is_empty() {
             return;
         }
@@ -185,7 +185,7 @@ impl From<StatefulSet> for model::Workload {
             .persistent_volume_claim_retention_policy
             .unwrap_or_default();
         let pods = spec.template.unwrap_or_default();
-        let plain_claims = pods.spec.as_ref().map(PodSpec::claims).unwrap_or_default();
+        let plain_claims = pods.spec.as_ref().map_or_default(PodSpec::claims);
         Self {
             generation: metadata.generation,
             meta: metadata.into_annotated(),
@@ -193,7 +193,7 @@ impl From<StatefulSet> for model::Workload {
             plain_claims,
             replicas: count(spec.replicas.unwrap_or(DEFAULT_REPLICAS)),
             first_ordinal: count(spec.ordinals.unwrap_or_default().start),
-            selector: spec.selector.map(Into::into).unwrap_or_default(),
+            selector: spec.selector.map_or_default(Into::into),
             service: name_or_quote(spec.service_name),
             pod_management: match spec.pod_management_policy.as_str() {
                 "Parallel" => PodManagement::Parallel,

@@ -197,8 +197,7 @@ impl<'a> Reader<'a> {
     ) -> Result<Situation<'s>, Failure> {
         let uid = self
             .set_in(snapshot)
-            .map(|workload| workload.meta.uid.clone())
-            .unwrap_or_default();
+            .map_or_default(|workload| workload.meta.uid.clone());
         Situation::new(
             snapshot,
             &uid,

@@ -142,8 +142,7 @@ fn faults(case: &Case, reports: &[Value]) -> Vec<String> {
     }
     let first = causes
         .first()
-        .map(ToString::to_string)
-        .unwrap_or_default()
+        .map_or_default(ToString::to_string)
         .replace(" --context prod", "");
     for text in case.expected("shows") {
         require(first.contains(text), format!("lacks: {text}"));

@@ -1,9 +1,4 @@
 //! The one integration binary.
-#![expect(
-    clippy::unwrap_used,
-    clippy::panic,
-    reason = "a test fails by panicking"
-)]
 
 mod architecture;
 mod attempts;

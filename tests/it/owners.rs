@@ -80,8 +80,7 @@ fn describe_scale_down(snapshot: &Snapshot, allowed: &[Allow]) -> String {
                 let allow = one
                     .rule
                     .allow()
-                    .map(|word| format!(" (--allow {word})"))
-                    .unwrap_or_default();
+                    .map_or_default(|word| format!(" (--allow {word})"));
                 format!(
                     "{}{allow}",
                     one.fix.clone().unwrap_or_default().without_flags()

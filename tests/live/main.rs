@@ -5,11 +5,7 @@
 //! test --test live MODULE::TEST`. A test has its cluster to itself: most of them cordon or stop
 //! nodes. `LIVE_SCREENS=1` with `--nocapture` prints the screens of broken things, to be looked at.
 //! `LIVE_SNAPSHOTS=DIRECTORY` saves a snapshot of each trouble, from which `tests/cases` are made.
-#![expect(
-    clippy::panic,
-    clippy::print_stdout,
-    reason = "a test fails by panicking and prints what it proves"
-)]
+#![expect(clippy::print_stdout, reason = "a test prints what it proves")]
 
 mod support;
 

@@ -26,11 +26,6 @@
 //!   changed, or the API server stop.
 //! - `scene.run_with_fault(...)` injects a fault at a change; `scene.run(&["resume", ...])`
 //!   continues the run.
-#![expect(
-    clippy::unwrap_used,
-    clippy::panic,
-    reason = "a test fails by panicking"
-)]
 
 mod admission;
 mod binding;

@@ -138,8 +138,7 @@ async fn answer(
     let body = body
         .collect()
         .await
-        .map(http_body_util::Collected::to_bytes)
-        .unwrap_or_default();
+        .map_or_default(http_body_util::Collected::to_bytes);
     let request = ApiRequest::new(&parts, &body);
     while state.lock().unwrap().is_frozen {
         tokio::time::sleep(Duration::from_millis(10)).await;

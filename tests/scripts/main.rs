@@ -1,11 +1,6 @@
 //! Runs the scripts of engines on real servers without Kubernetes. The engine's own code plans
 //! every command; the commands run in the images of the test cluster.
 #![cfg(target_os = "linux")]
-#![expect(
-    clippy::unwrap_used,
-    clippy::panic,
-    reason = "a test fails by panicking"
-)]
 
 mod adopt;
 mod clients;

@@ -162,5 +162,5 @@ fn mount_of(database: &DeployedDatabase<'_>) -> String {
     };
     let mut mounts = database.container.mounts.iter();
     let mount = mounts.find(|(volume, _)| has_claim(volume));
-    mount.map(|(_, path)| path.clone()).unwrap_or_default()
+    mount.map_or_default(|(_, path)| path.clone())
 }

@@ -200,8 +200,7 @@ pub(crate) fn misplaced_data(
         if let Some(used) = used.filter(|used| *used <= EMPTY_VOLUME_BYTES) {
             let directory = member
                 .directory()
-                .map(|path| format!(" in {}", name_or_quote(path)))
-                .unwrap_or_default();
+                .map_or_default(|path| format!(" in {}", name_or_quote(path)));
             let used = crate::phrase::bytes(used);
             return Some(Some(format!(
                 "{} has data{directory}, but its PVC at {mounted} has only {used}",

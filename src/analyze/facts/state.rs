@@ -293,8 +293,7 @@ fn container_problem(container: &ContainerState) -> Option<String> {
             let end = container
                 .last_end
                 .as_ref()
-                .map(|end| format!(", {}", describe_exit(end)))
-                .unwrap_or_default();
+                .map_or_default(|end| format!(", {}", describe_exit(end)));
             Some(format!("{}: CrashLoopBackOff{end}", title()))
         }
         Phase::Waiting { reason, .. }

@@ -505,8 +505,7 @@ mod tests {
     fn reason(log: &str) -> String {
         Log::parse(&log.into())
             .reason_of_exit("postgres")
-            .map(|one| one.excerpt().unmarked().to_owned())
-            .unwrap_or_default()
+            .map_or_default(|one| one.excerpt().unmarked().to_owned())
     }
 
     #[test]

@@ -234,9 +234,7 @@ impl Cluster {
         shell: Option<StandbyShell>,
         timeout: Duration,
     ) -> Outcome {
-        let text = line
-            .map(|line| format!("{}\n", line.trim_end_matches('\n')))
-            .unwrap_or_default();
+        let text = line.map_or_default(|line| format!("{}\n", line.trim_end_matches('\n')));
         let run = async {
             let running =
                 match shell.and_then(|shell| self.start_in(shell, command, line.is_some())) {

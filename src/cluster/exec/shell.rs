@@ -90,7 +90,7 @@ impl Shell {
             }
         };
         if let Some(answer) = delimited_answer(&stdout, &stderr, &self.delimiter) {
-            return Ok((answer, Some(self).filter(|_| exited.is_none())));
+            return Ok((answer, exited.is_none().then_some(self)));
         }
         let exit_code = match exited {
             Some(code) => code,

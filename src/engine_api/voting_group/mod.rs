@@ -175,7 +175,7 @@ impl<'a> VotingGroup<'a> {
     }
 
     fn listed(&self) -> &[VotingMember] {
-        self.members.value().map(Vec::as_slice).unwrap_or_default()
+        self.members.value().map_or_default(Vec::as_slice)
     }
 
     fn belongs_to(&self, member: &VotingMember, pod: &Pod) -> bool {

@@ -120,9 +120,7 @@ fn membership_change(
     };
     let probed = member.pod.and_then(|at| probed_pods.get(at));
     let progress = probed.and_then(|probed| probed.details.netstats.value()?.progress());
-    let progress = progress
-        .map(|progress| format!(", {progress}"))
-        .unwrap_or_default();
+    let progress = progress.map_or_default(|progress| format!(", {progress}"));
     let predicate = format!("{activity} ({}){progress}", member.state());
     let why = "do not add or remove nodes, and run no cleanup, until it finishes";
     Some(if let Some(probed) = probed {

@@ -328,9 +328,7 @@ fn is_removed(name: &str, id: &str, probed_pods: &ProbedPods<'_>) -> Verdict {
                     let state = super::ring::state(node.liveness, node.phase);
                     let netstats = own.and_then(|own| own.details.netstats.value());
                     let progress = netstats.and_then(Netstats::progress);
-                    let progress = progress
-                        .map(|progress| format!(", {progress}"))
-                        .unwrap_or_default();
+                    let progress = progress.map_or_default(|progress| format!(", {progress}"));
                     let why = format!(
                         "{} still lists {name} in its ring ({state}{progress})",
                         other.pod.meta.name

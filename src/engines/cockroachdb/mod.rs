@@ -92,8 +92,7 @@ impl<'a> ListedNode<'a> {
     fn name(&self) -> String {
         let host = self
             .get("address")
-            .map(|_| format!(" ({})", identifier(self.host())))
-            .unwrap_or_default();
+            .map_or_default(|_| format!(" ({})", identifier(self.host())));
         let id = identifier(self.get("id").unwrap_or_default());
         format!("node {id}{host}")
     }

@@ -61,8 +61,7 @@ fn check_health(workload: &Workload, view: &ClusterView) -> Option<Finding> {
     let lost = view
         .shards
         .value()
-        .map(super::shards::Shards::describe_unavailable)
-        .unwrap_or_default();
+        .map_or_default(super::shards::Shards::describe_unavailable);
     let message = format!(
         "cluster health of {} is {}",
         workload.database_display(),

@@ -120,8 +120,7 @@ pub(super) fn parts(probed_pods: &ProbedPods<'_>, view: &ClusterView) -> Vec<Par
     let mut parts = view
         .shards
         .value()
-        .map(|shards| shards.parts(pod_of))
-        .unwrap_or_default();
+        .map_or_default(|shards| shards.parts(pod_of));
     if let (Known::Value(coordination), Known::Value(rows)) = (&view.coordination, &view.nodes) {
         let vote = |id: &String| {
             let row = rows.iter().find(|row| row.id == *id);

@@ -66,8 +66,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     let others = view
         .settings
         .value()
-        .map(|settings| other_excluded_nodes(settings, &admin.id))
-        .unwrap_or_default();
+        .map_or_default(|settings| other_excluded_nodes(settings, &admin.id));
     let (exclude, include) = allocation_steps(&admin, &others);
     let is_master_eligible = view
         .row(&admin.id)

@@ -89,8 +89,7 @@ impl ClusterView {
             shards: first_known(&nodes, fallback_reason, shards),
             auto_expanded: nodes
                 .first()
-                .map(|node| node.auto_expanded_indices())
-                .unwrap_or_default(),
+                .map_or_default(|node| node.auto_expanded_indices()),
             coordination: first_known(&nodes, fallback_reason, |node| {
                 Known::or_unknown(
                     node.coordination().cloned(),

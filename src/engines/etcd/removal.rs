@@ -45,7 +45,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
             .chain(remove_member(request, member))
     });
     let after = member.and_then(|member| remove_rejoined(request, pod, member));
-    let id = member.map(|member| member.id.as_str()).unwrap_or_default();
+    let id = member.map_or_default(|member| member.id.as_str());
     Removal {
         objections,
         before: steps.into_iter().flatten().collect(),

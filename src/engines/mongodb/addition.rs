@@ -74,10 +74,7 @@ pub(super) fn addition(answers: &ProbeAnswers<'_>, request: &AdditionRequest<'_>
     };
     let (name, members) = (
         request.name.as_str(),
-        answer
-            .replica_set()
-            .map(|(_, members)| members)
-            .unwrap_or_default(),
+        answer.replica_set().map_or_default(|(_, members)| members),
     );
     let siblings = request
         .workload

@@ -59,8 +59,7 @@ pub(super) fn voting_group<'a>(probed_pods: &ProbedPods<'a>) -> VotingGroup<'a> 
         Some(answer) => Known::Value(
             answer
                 .group()
-                .map(|group| voting_members(&answer.server.name, group))
-                .unwrap_or_default(),
+                .map_or_default(|group| voting_members(&answer.server.name, group)),
         ),
         None if answers().any(|answer| answer.group().is_some()) => {
             Known::unknown("no response from the meta leader")

@@ -21,9 +21,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         member: name.to_owned(),
     }
     .of(request.name.as_str(), description);
-    let mut objections = member
-        .map(|member| postgres::objections(answers, member))
-        .unwrap_or_default();
+    let mut objections = member.map_or_default(|member| postgres::objections(answers, member));
     objections.extend(check_not_paused(topology));
     let rejoined_when = member
         .and_then(postgres::streaming_check)

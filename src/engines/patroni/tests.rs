@@ -16,9 +16,7 @@ fn document(file: &str) -> String {
 fn rest(pod: &str, status: &str, cluster: Option<&str>) -> ProbeOutput {
     let status = document(status).replace("\"name\": \"pg-1\"", &format!("\"name\": \"{pod}\""));
     let status = status.replace("\"name\": \"pg-2\"", &format!("\"name\": \"{pod}\""));
-    let cluster = cluster
-        .map(|file| format!("cluster {}\n", document(file)))
-        .unwrap_or_default();
+    let cluster = cluster.map_or_default(|file| format!("cluster {}\n", document(file)));
     probe_stdout(pod, "patroni", &format!("patroni {status}\n{cluster}"))
 }
 

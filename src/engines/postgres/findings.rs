@@ -206,12 +206,10 @@ fn archiving_fails(pod: &Pod, server: &Server) -> Option<Finding> {
     let file = archiver
         .last_failed_wal
         .as_deref()
-        .map(identifier)
-        .unwrap_or_default();
+        .map_or_default(identifier);
     let failures = archiver
         .failed_count
-        .map(|count| format!(" ({count} failed attempts)"))
-        .unwrap_or_default();
+        .map_or_default(|count| format!(" ({count} failed attempts)"));
     Some(
         Finding::new(
             Severity::Warning,

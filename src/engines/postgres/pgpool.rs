@@ -30,7 +30,7 @@ pub fn failure(output: &ProbeOutput) -> Option<String> {
         exit_code,
         stdout,
         stderr,
-    } = Some(&output.answer).filter(|_| output.id == ID)?
+    } = (output.id == ID).then_some(&output.answer)?
     else {
         return None;
     };

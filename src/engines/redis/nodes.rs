@@ -99,7 +99,7 @@ impl ListedNode {
             id: id.to_owned(),
             host: host.to_owned(),
             port: port.to_owned(),
-            master: Some(master.to_owned()).filter(|_| follows),
+            master: follows.then(|| master.to_owned()),
             is_failing: flags.iter().any(|flag| matches!(*flag, "fail" | "fail?")),
             slots: served
                 .iter()

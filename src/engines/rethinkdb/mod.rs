@@ -190,8 +190,7 @@ impl Tables {
         let first = answer
             .get_mut("r")
             .and_then(|all| all.get_mut(0))
-            .map(Value::take)
-            .unwrap_or_default();
+            .map_or_default(Value::take);
         // Type 1 is SUCCESS_ATOM; every other type here is an error with a message.
         if answer.get("t") != Some(&Value::from(1)) {
             return Err(match first.as_str() {

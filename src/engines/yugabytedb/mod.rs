@@ -120,9 +120,7 @@ fn peer(pod: &Pod, universe: &Universe<'_>) -> Result<Peer, String> {
             .into_iter()
             .chain(master.map(|_| masters(pod, universe)))
             .collect(),
-        objections: server
-            .map(|row| server_objections(row, universe))
-            .unwrap_or_default(),
+        objections: server.map_or_default(|row| server_objections(row, universe)),
         ..unlisted_peer(pod, universe)
     })
 }

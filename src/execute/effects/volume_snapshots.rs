@@ -142,9 +142,7 @@ pub(in crate::execute) async fn create(
                 .error
                 .as_ref()
                 .and_then(|error| error.message.as_ref());
-            let error = error
-                .map(|why| format!(": {}", Quote::new(why)))
-                .unwrap_or_default();
+            let error = error.map_or_default(|why| format!(": {}", Quote::new(why)));
             progress = StageProgress::Waiting(text!("volumesnapshot/{name} is not ready{error}"));
         }
     }

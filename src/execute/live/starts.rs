@@ -91,8 +91,7 @@ impl LiveCluster<'_> {
         let Some(node) = pod.node() else {
             let why = pod
                 .scheduling_failure()
-                .map(|why| format!(" ({why})"))
-                .unwrap_or_default();
+                .map_or_default(|why| format!(" ({why})"));
             return Err(self
                 .not_scheduled(member, text!("{member} is not scheduled yet{why}"))
                 .await);

@@ -89,7 +89,7 @@ pub(super) fn write_details(
         };
         lines.extend(by_statefulset("rollout", sets, unfinished));
         lines.extend(by_statefulset("managed", sets, |set| {
-            set.head.owner.as_ref().map(manager).unwrap_or_default()
+            set.head.owner.as_ref().map_or_default(manager)
         }));
     } else if is_alone {
         lines.push(("storage", storage(report)));
@@ -103,10 +103,7 @@ pub(super) fn write_details(
             ("network", describe_network(report)),
             ("sessions", sessions(report)),
             ("rollout", rollout(report)),
-            (
-                "managed",
-                report.head.owner.as_ref().map(owner).unwrap_or_default(),
-            ),
+            ("managed", report.head.owner.as_ref().map_or_default(owner)),
         ]);
     }
     lines.extend(

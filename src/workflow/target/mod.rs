@@ -175,7 +175,7 @@ async fn resolve(
     // The pods show an operator that runs its database without a StatefulSet.
     let request = ReadRequest::objects_of(scope.clone());
     let objects = read_cluster(cluster, &request, Keep::Nothing, (context.now)(), &|_| ()).await;
-    let snapshot = objects.map(|found| found.snapshot).unwrap_or_default();
+    let snapshot = objects.map_or_default(|found| found.snapshot);
     let existing: Vec<String> = sets.iter().map(|set| set.meta.name.clone()).collect();
     let message = not_found_message(&missing, &scope, &existing, &snapshot);
     let failure = Failure::new(FailureKind::Usage, message).unknown_name(&name.word);

@@ -46,9 +46,7 @@ pub(crate) fn volume_state(volume: &str) -> String {
             &volume,
         )
     };
-    get("", &format!("pv/{volume}"))
-        .map(state)
-        .unwrap_or_default()
+    get("", &format!("pv/{volume}")).map_or_default(state)
 }
 
 impl Namespace {

@@ -79,7 +79,7 @@ impl Facts {
                 let defaults = defaults.map(|value| value.display()).join(",");
                 add(format!("takes a value, by default [{defaults}]"));
                 // The parser has no default for a flag whose absence matters to some command.
-                let help = flag.get_help().map(ToString::to_string).unwrap_or_default();
+                let help = flag.get_help().map_or_default(ToString::to_string);
                 if let Some((_, stated)) = help.split_once("[default: ") {
                     add(format!("takes a value, by default [{stated}"));
                 }

@@ -132,8 +132,7 @@ impl ReplicationCheck<'_, '_> {
         let keep = |finding: Finding, Member { pod, unshared, .. }: &&Member| {
             let data = unshared
                 .as_ref()
-                .map(|data| format!(", which has {data}"))
-                .unwrap_or_default();
+                .map_or_default(|data| format!(", which has {data}"));
             let promote = set.plugin(Request::Promote {
                 database: set.workload.name(),
                 to: Some(pod.clone()),
@@ -466,8 +465,7 @@ impl ReplicationCheck<'_, '_> {
             let delay = lag
                 .delay_ms
                 .value()
-                .map(|delay| format!(" ({})", phrase::delay(*delay)))
-                .unwrap_or_default();
+                .map_or_default(|delay| format!(" ({})", phrase::delay(*delay)));
             let limit = phrase::bytes(self.max_lag_bytes);
             findings.push(
                 Finding::new(

@@ -232,9 +232,7 @@ fn check_pending(
         .index
         .gap(Resource::Events)
         .filter(|_| reason.is_none());
-    let unknown = gap
-        .map(|gap| format!(" (reason unknown, no events: {})", gap.why))
-        .unwrap_or_default();
+    let unknown = gap.map_or_default(|gap| format!(" (reason unknown, no events: {})", gap.why));
     Some(
         finding(Severity::Warning, &format!("is pending{unknown}"))
             .variant(variant)

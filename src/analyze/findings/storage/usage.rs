@@ -70,8 +70,7 @@ fn check_usage(
     let measured = if bytes >= FULL_PERCENT || inodes < FULL_PERCENT {
         let until = usage
             .seconds_until_full
-            .map(|time| format!(", full in {} at this rate", phrase::duration(time)))
-            .unwrap_or_default();
+            .map_or_default(|time| format!(", full in {} at this rate", phrase::duration(time)));
         let (used, all) = (
             phrase::bytes(usage.used_bytes),
             phrase::bytes(usage.usable_bytes()),

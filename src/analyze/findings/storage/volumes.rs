@@ -109,8 +109,7 @@ pub(crate) fn retained_member(context: &SetContext<'_>, volume: &Volume) -> Opti
 fn size_clause(volume: &Volume) -> String {
     volume
         .capacity_bytes
-        .map(|size| format!(", {}", phrase::bytes(size)))
-        .unwrap_or_default()
+        .map_or_default(|size| format!(", {}", phrase::bytes(size)))
 }
 
 fn check_volume(
@@ -363,10 +362,7 @@ fn check_node_access(
         phrase::agree(nodes.len(), &what)
     );
     let finding = volume_finding(severity, code, pvc, volume, predicate).optional_evidence(taints);
-    let first = nodes
-        .first()
-        .map(|node| node.meta.name.as_str())
-        .unwrap_or_default();
+    let first = nodes.first().map_or_default(|node| node.meta.name.as_str());
     Some(if code == Code::VolumeNodeCordoned {
         finding
             .why("a pod that stops there cannot start again until the node is uncordoned")

@@ -230,13 +230,9 @@ fn check_restart_loop<'a>(
     if is_clean && ordinal.is_ready() {
         return None;
     }
-    let ending = end
-        .map(|end| format!(", last {}", state::describe_exit(end)))
-        .unwrap_or_default();
+    let ending = end.map_or_default(|end| format!(", last {}", state::describe_exit(end)));
     let ended = end.and_then(|end| context.index.seconds_since(end.at));
-    let ago = ended
-        .map(|seconds| format!(", {} ago", phrase::duration(seconds)))
-        .unwrap_or_default();
+    let ago = ended.map_or_default(|seconds| format!(", {} ago", phrase::duration(seconds)));
     let times = if container.restarts == 1 {
         "once".to_owned()
     } else {
@@ -248,7 +244,7 @@ fn check_restart_loop<'a>(
     {
         return None;
     }
-    let error = reason.map(|error| format!("; {error}")).unwrap_or_default();
+    let error = reason.map_or_default(|error| format!("; {error}"));
     let predicate = "is restarting repeatedly";
     let evidence = format!(
         "container {} restarted {times}{ending}{ago}{error}",

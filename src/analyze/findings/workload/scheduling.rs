@@ -160,9 +160,7 @@ fn lack_of_room(context: &SetContext<'_>, reported: &str) -> Option<String> {
     ];
     let requests = context.workload.template.requests;
     let lacking = |resource: &str, amount: Option<String>| {
-        let requested = amount
-            .map(|amount| format!(" for its request of {amount}"))
-            .unwrap_or_default();
+        let requested = amount.map_or_default(|amount| format!(" for its request of {amount}"));
         reported
             .contains(&format!("Insufficient {resource}"))
             .then(|| format!("too little free {resource}{requested}"))

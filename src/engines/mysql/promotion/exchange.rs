@@ -543,8 +543,7 @@ fn demote(switchover: &Switchover<'_>) -> Vec<Step> {
     let host = candidate
         .channels
         .first()
-        .map(|channel| channel.host.as_str())
-        .unwrap_or_default();
+        .map_or_default(|channel| channel.host.as_str());
     let port = switchover.primary.variable("port").unwrap_or("3306");
     let flags = semi_sync_settings::old_primary_flags(switchover);
     let source = if has_gtids(candidate) {

@@ -321,8 +321,7 @@ pub(in crate::engines::mysql) fn replicate_from(
 pub(super) fn promote_without_primary(to: &MemberServer, server: &Server, from: &str) -> Step {
     let received = server
         .received_and_executed_gtids()
-        .map(|gtids| gtids.to_string())
-        .unwrap_or_default();
+        .map_or_default(|gtids| gtids.to_string());
     let description = format!(
         "{} has applied all received transactions, no replica is ahead of it, and none is \
          connected to {from}",
@@ -505,9 +504,8 @@ pub(super) fn group_switchover(switchover: &Switchover<'_>) -> Promotion<Switcho
     let from = switchover.from;
     let to = &switchover.request.candidate;
     let probed = switchover.probed_pods.named(name(to));
-    let objections = probed
-        .map(|probed| group_objections(switchover.probed_pods, probed))
-        .unwrap_or_default();
+    let objections =
+        probed.map_or_default(|probed| group_objections(switchover.probed_pods, probed));
     let uuids = (switchover.primary.uuid(), switchover.candidate.uuid());
     let (Some(old), Some(new)) = uuids else {
         return Promotion::none(

@@ -824,7 +824,10 @@ fn unfit_failover_candidates_are_refused_with_the_reason() {
         codes(without_primary(MARIA, "orphaned", further), true),
         ["lag"]
     );
-    assert!(codes(vec![answer(MY, "healthy", "db-1")], true) == ["unresponsive"]);
+    assert_eq!(
+        codes(vec![answer(MY, "healthy", "db-1")], true),
+        ["unresponsive"]
+    );
 }
 
 #[test]

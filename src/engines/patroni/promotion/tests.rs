@@ -367,7 +367,7 @@ fn a_failover_is_refused_while_a_member_holds_the_leader_lock() {
         let Answer::Ended { stdout, .. } = &mut output.answer else {
             panic!("an answer")
         };
-        *stdout = stdout.lines().next().map(str::to_owned).unwrap_or_default();
+        *stdout = stdout.lines().next().map_or_default(str::to_owned);
     }
     assert_eq!(
         objections(&failover_by(without_dcs, None, true)),

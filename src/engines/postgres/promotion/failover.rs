@@ -501,8 +501,7 @@ pub(in crate::engines) fn describe_data_loss(from: &str, to: &str, loss: &DataLo
     let estimate = loss
         .estimate
         .as_ref()
-        .map(|estimate| format!("; {estimate}"))
-        .unwrap_or_default();
+        .map_or_default(|estimate| format!("; {estimate}"));
     match (&loss.bytes, &loss.transactions) {
         (Known::Value(0), _) => Summary::promising(format!(
             "failover from {from} without data loss: {to} has all of its WAL"

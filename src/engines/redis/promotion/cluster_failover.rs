@@ -27,8 +27,7 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion<SwitchoverDeta
     let served = switchover
         .probed_pod(from)
         .and_then(|probed| probed.node())
-        .map(|node| slots(node.slots))
-        .unwrap_or_default();
+        .map_or_default(|node| slots(node.slots));
     let failover_to = |member: &MemberServer| {
         let description = format!("promote {} (CLUSTER FAILOVER)", member.pod.name);
         member.command(description, operations::CLUSTER_FAILOVER.with(&[]))

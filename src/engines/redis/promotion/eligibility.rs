@@ -309,9 +309,7 @@ pub(in crate::engines::redis) fn is_on_pvc(
         .containers
         .iter()
         .find(|declared| declared.name == *container);
-    let mounts = container
-        .map(|container| container.mounts.as_slice())
-        .unwrap_or_default();
+    let mounts = container.map_or_default(|container| container.mounts.as_slice());
     mount_containing(mounts, file).is_some_and(|(volume, _)| workload.has_claim_for(volume))
 }
 

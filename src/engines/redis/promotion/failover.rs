@@ -251,8 +251,7 @@ impl Failover<'_> {
         let estimate = loss
             .estimate
             .as_ref()
-            .map(|estimate| format!("; {estimate}"))
-            .unwrap_or_default();
+            .map_or_default(|estimate| format!("; {estimate}"));
         let from = &self.failed_primary.pod;
         Promotion {
             summary: Summary::of_data(format!(

@@ -236,7 +236,7 @@ impl Migration<'_> {
             pod.scheduling_failure()
         };
 
-        let why = failure.map(|why| format!(" ({why})")).unwrap_or_default();
+        let why = failure.map_or_default(|why| format!(" ({why})"));
         Ok(StageProgress::Waiting(text!(
             "{member} is not scheduled on {} yet{why}",
             target.node.name

@@ -166,8 +166,7 @@ impl Migration<'_> {
                  --helper-image ({})",
                 ended
                     .and_then(|end| end.message.as_deref())
-                    .map(Quote::new)
-                    .unwrap_or_default()
+                    .map_or_default(Quote::new)
             ))),
             "Failed" | "Succeeded" => {
                 self.pods().delete(&name, pod.uid()).await?;

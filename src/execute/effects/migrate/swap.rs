@@ -143,7 +143,7 @@ impl Migration<'_> {
 
     /// `pod` has not run on the new volumes, and no pod before it.
     async fn mark_as_swapped(&self, pod: Option<&Stored<Pod>>) -> Result<(), ClusterError> {
-        let uid = pod.map(Stored::uid).unwrap_or_default();
+        let uid = pod.map_or_default(Stored::uid);
         let patch = json!({"metadata": {"labels": {SWAPPED_LABEL: uid}}});
         for volume in self.new_volumes().await? {
             match self.patch_volume(&volume, patch.clone()).await {
@@ -238,7 +238,7 @@ impl Migration<'_> {
         let new = self.new_volume(relocated).await?;
         let claim = self.claims().find(&relocated.claim.name).await?;
 
-        let current = claim.as_ref().map(Pvc::volume_name).unwrap_or_default();
+        let current = claim.as_ref().map_or_default(Pvc::volume_name);
         let has_old = current == relocated.volume.name;
         let has_new = new.as_ref().is_some_and(|new| new.name() == current);
         let is_planned = claim

@@ -478,11 +478,10 @@ fn check_redundant(
 /// What is on a volume, and how old it is.
 fn contents_note(situation: &Situation<'_>, member: &PodName, volume: &Volume) -> String {
     let name = &volume.meta.name;
-    let size = volume.capacity_bytes.map(bytes).unwrap_or_default();
+    let size = volume.capacity_bytes.map_or_default(bytes);
     let place = situation
         .pinned_node(volume)
-        .map(|node| format!(" on {node}"))
-        .unwrap_or_default();
+        .map_or_default(|node| format!(" on {node}"));
     let age = match situation.unused_since(volume) {
         Some(since) => {
             let seconds = situation.snapshot.taken_at.duration_since(since).as_secs();

@@ -486,11 +486,9 @@ fn retained_notes(situation: &Situation<'_>, relocation: &Relocation) -> Vec<Tex
         format!(" on {source}")
     };
     let copied = relocation.claims.iter().map(|relocated| {
-        let new = relocated
-            .new
-            .as_ref()
-            .map(|new| format!(" to {} of StorageClass {}", quantity(new.bytes), new.class))
-            .unwrap_or_default();
+        let new = relocated.new.as_ref().map_or_default(|new| {
+            format!(" to {} of StorageClass {}", quantity(new.bytes), new.class)
+        });
         text!(
             "pvc/{} ({}) is copied{new}; its old volume pv/{} stays{place}, unused, until {} \
              deletes it",

@@ -537,7 +537,7 @@ fn summary(member: &MemberVolumes<'_>, node: Option<&NodeName>, is_cloned: bool)
     } else {
         format!("only {pod} goes down: it stops,")
     };
-    let place = node.map(|node| format!(" on {node}")).unwrap_or_default();
+    let place = node.map_or_default(|node| format!(" on {node}"));
     format!("{down} starts {start}{place}, and resyncs from the other members")
 }
 

@@ -175,9 +175,7 @@ pub(in crate::planner) fn recheck(
     to: &PodName,
     plan: &Plan,
 ) -> Vec<Objection> {
-    let request = request_of(plan)
-        .map(|(_, request)| request)
-        .unwrap_or_default();
+    let request = request_of(plan).map_or_default(|(_, request)| request);
     let ranked = match candidates(situation, &request) {
         Ok(ranked) => ranked,
         Err(refusal) => return refusal.objections,
@@ -216,7 +214,7 @@ fn refusal(
     } else {
         "switchover"
     };
-    let to = to.map(|to| format!(" to {to}")).unwrap_or_default();
+    let to = to.map_or_default(|to| format!(" to {to}"));
     Refusal::new(
         format!(
             "{} in {}, {operation_name}{to}",

@@ -523,10 +523,10 @@ pub(in crate::planner) fn claim_deletion_note(claim: &RowClaim, node: Option<&No
 }
 
 fn describe_claim(claim: &RowClaim, node: Option<&NodeName>) -> String {
-    let size = claim.size_bytes.map(bytes).unwrap_or_default();
+    let size = claim.size_bytes.map_or_default(bytes);
     format!(
         "pvc/{} ({size}{})",
         claim.name,
-        node.map(|node| format!(", on {node}")).unwrap_or_default()
+        node.map_or_default(|node| format!(", on {node}"))
     )
 }

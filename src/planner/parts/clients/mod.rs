@@ -488,10 +488,7 @@ pub(crate) fn repair_routing(
     if clients.steps.is_empty() {
         clients.steps.extend(lost_role_labels(situation, to));
     }
-    for step in abandoned
-        .map(|plan| routing_of(plan, &primary.name()))
-        .unwrap_or_default()
-    {
+    for step in abandoned.map_or_default(|plan| routing_of(plan, &primary.name())) {
         // Without a label of the selector, the pod would no longer belong to its StatefulSet.
         if let Effect::Label { key, .. } = &step.effect
             && is_in_selector(situation.statefulsets(), key)

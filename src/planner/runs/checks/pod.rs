@@ -167,8 +167,7 @@ pub(super) fn deletion_progress(situation: &Situation<'_>, pod: &Pod) -> String 
     let node = pod
         .node
         .as_ref()
-        .map(|node| format!(" on {node}"))
-        .unwrap_or_default();
+        .map_or_default(|node| format!(" on {node}"));
     let state = if overdue {
         describe_node_problem(situation.snapshot, pod).unwrap_or_default()
     } else {
@@ -465,8 +464,7 @@ fn is_ready_on(pod: &Pod, node: &NodeName) -> Verdict {
 fn in_parentheses(detail: Option<&Quote>) -> String {
     detail
         .filter(|detail| !detail.is_empty())
-        .map(|detail| format!(" ({detail})"))
-        .unwrap_or_default()
+        .map_or_default(|detail| format!(" ({detail})"))
 }
 
 fn helper_pod<'a>(situation: &Situation<'a>, name: &str) -> Known<Option<&'a Pod>> {

@@ -112,7 +112,7 @@ impl StatusView<'_> {
     ) -> Result<String, Failure> {
         match (collected, &last) {
             (Ok(mut collected), _) => {
-                let mut first_usage = last.take().map(|last| last.first_usage).unwrap_or_default();
+                let mut first_usage = last.take().map_or_default(|last| last.first_usage);
                 for usage in &mut collected.snapshot.usage {
                     match first_usage.iter().find(|first| {
                         first.namespace == usage.namespace && first.claim == usage.claim

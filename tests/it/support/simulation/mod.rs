@@ -294,11 +294,15 @@ impl Journal for FakeJournal<'_> {
     async fn renew_lock(&mut self) -> Result<(), JournalError> {
         // Every pause begins here: one that nothing will end skips to its timeout.
         if self.0.idle_requests.get() > MAX_IDLE_REQUESTS {
-            tokio::time::advance(Duration::from_secs(24 * 60 * 60)).await;
+            tokio::time::advance(Duration::from_hours(24)).await;
         }
         Ok(())
     }
 
+    #[expect(
+        clippy::unused_async_trait_impl,
+        reason = "the lock is read when this is awaited"
+    )]
     async fn confirm_lock(&mut self) -> Result<(), JournalError> {
         if self.0.is_taken_over.get() {
             Err(JournalError::TakenOver)
