@@ -29,8 +29,8 @@ pub(crate) use facts::leadership::find_diverged;
 pub(crate) use facts::outside::{
     claims_left_on, claims_outside_sets, deployed_databases, volumes_on,
 };
-pub(crate) use facts::owners::gitops_owner;
 pub use facts::owners::{PODS_ONLY_OPERATORS, pods_only_operator_hints};
+pub(crate) use facts::owners::{gitops_owner, template_advice};
 pub(crate) use facts::role_reset::is_for_primary;
 pub(crate) use facts::route::{POD_NAME_LABEL, is_for_writes, is_primary_label, is_replica_label};
 use facts::safety::SafetyCheck;

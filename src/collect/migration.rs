@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use super::{Collected, Keep, read};
+use super::{Collected, Keep, POD_LABEL, read};
 use crate::cluster::{Cluster, ClusterError, Filter, Scope};
-use crate::model::{Namespace, Node, NodeName, Pod, Resource, Snapshot};
+use crate::model::{Namespace, Node, NodeName, Pod, Resource, Snapshot, Workload};
 use crate::wire;
 
 /// The namespace of the leases that the kubelets renew for their nodes.
@@ -23,6 +23,51 @@ pub(super) async fn read_attachments(
     );
     collected.merge_or_record_gap(Resource::Attachments, attachments)?;
     collected.merge_or_record_gap(Resource::CsiNodes, nodes)
+}
+
+/// Reads the pods without a StatefulSet that decide where a member of their namespace may run.
+pub(super) async fn read_neighbours(
+    cluster: &Cluster,
+    collected: &mut Collected,
+) -> Result<(), ClusterError> {
+    let others = format!("!{POD_LABEL}");
+    let sets = collected.snapshot.workloads.iter();
+    let namespaces: BTreeSet<Namespace> = sets.map(|set| set.meta.namespace.clone()).collect();
+    for namespace in namespaces {
+        let filter = Filter {
+            labels: Some(&others),
+            fields: None,
+        };
+        let mut found =
+            read::<wire::Pod>(cluster, &Scope::One(namespace), filter, Keep::Nothing).await;
+        if let Ok(found) = &mut found {
+            let Snapshot {
+                workloads, pods, ..
+            } = &collected.snapshot;
+            found.snapshot.pods.retain(|pod| {
+                workloads.iter().any(|set| affects_placement(pod, set))
+                    && pods.iter().all(|known| known.meta.uid != pod.meta.uid)
+            });
+        }
+        collected.merge_or_record_gap(Resource::Pods, found)?;
+    }
+    Ok(())
+}
+
+fn affects_placement(pod: &Pod, set: &Workload) -> bool {
+    let rules = &set.template.scheduling;
+    let labels = &pod.meta.labels;
+    pod.anti_affinity
+        .iter()
+        .any(|term| term.from.matches(&set.template.labels))
+        || rules
+            .anti_affinity
+            .iter()
+            .any(|term| term.from.matches(labels))
+        || rules
+            .spread
+            .iter()
+            .any(|spread| spread.selector.matches(labels))
 }
 
 /// For nodes that are not ready and have pods of the StatefulSets, reads the last heartbeat and all

@@ -43,7 +43,7 @@ pub use deployments::{read_deployed_on, read_deployments};
 pub use diagnostics::{Diagnostics, read_diagnostics};
 pub use members::probe_members;
 pub(crate) use members::{forget_timeouts, members};
-use migration::{read_attachments, read_unreachable_nodes};
+use migration::{read_attachments, read_neighbours, read_unreachable_nodes};
 pub use part::read_part;
 pub(crate) use permissions::is_allowed;
 pub use permissions::review_volume_access;
@@ -208,6 +208,7 @@ pub async fn read_cluster(
     }
     if request.attachments {
         Box::pin(read_attachments(cluster, keep, &mut collected)).await?;
+        Box::pin(read_neighbours(cluster, &mut collected)).await?;
         Box::pin(read_unreachable_nodes(cluster, keep, &mut collected)).await?;
     } else {
         let migration_only = [

@@ -90,7 +90,7 @@ pub use rules::{Allow, Rule};
 pub use run::{Ending, MigratedVolume, RunState, UnfinishedRun, newer_program};
 pub(crate) use saved::SavedCopy;
 pub use scheduling::{
-    Amounts, AntiAffinityTerm, Lifetime, SchedulingRules, Toleration, peak_amount,
+    Amounts, AntiAffinityTerm, Lifetime, SchedulingRules, Spread, Toleration, peak_amount,
 };
 pub use script::{Outcome, Script};
 pub use snapshot::{Answer, Gap, POOLER_PROBE, Probe, ProbeOutput, Resource, Snapshot};

@@ -63,6 +63,8 @@ pub struct Pod {
     pub claims: Vec<(String, ClaimName)>,
     /// Its volumes whose data a new pod may not get.
     pub ephemeral_volumes: Vec<EphemeralVolume>,
+    /// Its required anti-affinity, which also keeps later pods of its namespace away.
+    pub anti_affinity: Vec<super::AntiAffinityTerm>,
     /// The grace period in seconds, once its deletion was requested.
     pub deletion_grace_seconds: Option<i64>,
     /// Its IP address.

@@ -18,6 +18,8 @@ pub struct SchedulingRules {
     pub terms: Vec<NodeTerm>,
     /// Required pod anti-affinity in its own namespace.
     pub anti_affinity: Vec<AntiAffinityTerm>,
+    /// The topology spread constraints with `DoNotSchedule`.
+    pub spread: Vec<Spread>,
     /// `nodeName`, which bypasses the scheduler.
     pub node_name: Option<String>,
 }
@@ -71,6 +73,25 @@ pub struct AntiAffinityTerm {
     pub from: Selector,
     /// The topology key: the label of a host name or a zone.
     pub topology: String,
+}
+
+/// <https://kubernetes.io/docs/concepts/scheduling-eviction/topology-spread-constraints/>
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Spread {
+    /// The label of nodes whose values are the domains, such as zones.
+    pub topology: String,
+    /// By how many pods a domain may exceed the emptiest one.
+    pub max_skew: usize,
+    /// With fewer domains, the emptiest one counts as having no pod.
+    pub min_domains: usize,
+    /// Selects the pods that count.
+    pub selector: Selector,
+    /// The labels in which they must also equal the new pod.
+    pub same_labels: Vec<String>,
+    /// Whether nodes count although the pod's node selector or affinity excludes them.
+    pub ignores_affinity: bool,
+    /// Whether nodes count although the pod does not tolerate their taints.
+    pub ignores_taints: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

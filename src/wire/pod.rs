@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::meta::{Condition, ObjectMeta};
 use super::scalar::{Quantity, Time, amounts};
-use super::scheduling::{Affinity, Toleration, scheduling_rules};
+use super::scheduling::{Affinity, Spread, Toleration, scheduling_rules};
 use super::{Ignored, Object, convert_all, exact};
 use crate::model::{
     self, Amounts, EphemeralKind, EphemeralVolume, Lifetime, Phase, Resource, Snapshot,
@@ -45,6 +45,9 @@ pub(super) struct PodSpec {
     init_containers: Vec<InitContainer>,
     #[prost(message, repeated, tag = "22")]
     tolerations: Vec<Toleration>,
+    #[prost(message, repeated, tag = "33")]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    topology_spread_constraints: Vec<Spread>,
 }
 
 #[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
@@ -359,6 +362,7 @@ impl From<Pod> for model::Pod {
             ),
             ephemeral_volumes: exact(spec.volumes.iter().cloned().filter_map(ephemeral_volume)),
             claims: exact(spec.volumes.into_iter().filter_map(claim_of)),
+            anti_affinity: spec.affinity.map_or_default(Affinity::into_anti_affinity),
             service_names: Vec::new(),
             service_ips: Vec::new(),
             deletion_grace_seconds: metadata.deletion_grace_period_seconds,
@@ -589,6 +593,7 @@ pub(super) fn template(metadata: Option<ObjectMeta>, spec: Option<PodSpec>) -> m
             spec.tolerations,
             spec.node_selector,
             spec.affinity,
+            spec.topology_spread_constraints,
             spec.node_name,
         ),
         ephemeral_volumes: spec

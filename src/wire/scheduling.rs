@@ -1,4 +1,4 @@
-//! Tolerations and affinities of pods.
+//! Tolerations, affinities and spread constraints of pods.
 
 use std::collections::BTreeMap;
 
@@ -6,8 +6,9 @@ use serde::{Deserialize, Serialize};
 
 use super::meta::LabelSelector;
 use super::storage::NodeSelector;
-use super::{Ignored, convert_all};
+use super::{Ignored, convert_all, exact};
 use crate::model;
+use crate::phrase::name_or_quote;
 
 #[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
@@ -81,29 +82,79 @@ impl AffinityTerm {
     }
 }
 
+impl Affinity {
+    pub(super) fn into_anti_affinity(self) -> Vec<model::AntiAffinityTerm> {
+        let terms = self.pod_anti_affinity.unwrap_or_default().required;
+        exact(
+            terms
+                .into_iter()
+                .filter_map(AffinityTerm::into_same_namespace_term),
+        )
+    }
+}
+
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(super) struct Spread {
+    #[prost(int32, tag = "1")]
+    max_skew: i32,
+    #[prost(string, tag = "2")]
+    topology_key: String,
+    #[prost(string, tag = "3")]
+    when_unsatisfiable: String,
+    #[prost(message, optional, tag = "4")]
+    label_selector: Option<LabelSelector>,
+    #[prost(int32, tag = "5")]
+    min_domains: i32,
+    #[prost(string, tag = "6")]
+    node_affinity_policy: String,
+    #[prost(string, tag = "7")]
+    node_taints_policy: String,
+    #[prost(string, repeated, tag = "8")]
+    match_label_keys: Vec<String>,
+}
+
+impl Spread {
+    /// `None` if it is only a preference.
+    fn into_required(self) -> Option<model::Spread> {
+        (self.when_unsatisfiable == "DoNotSchedule").then(|| model::Spread {
+            topology: name_or_quote(self.topology_key),
+            max_skew: usize::try_from(self.max_skew).unwrap_or_default(),
+            min_domains: usize::try_from(self.min_domains).unwrap_or_default(),
+            // Without a selector, no pod counts.
+            same_labels: self
+                .label_selector
+                .as_ref()
+                .map_or_default(|_| self.match_label_keys),
+            selector: self.label_selector.map_or_default(Into::into),
+            ignores_affinity: self.node_affinity_policy == "Ignore",
+            ignores_taints: self.node_taints_policy != "Honor",
+        })
+    }
+}
+
 /// Collects what a pod template requires of nodes.
 pub(super) fn scheduling_rules(
     tolerations: Vec<Toleration>,
     labels: BTreeMap<String, String>,
     affinity: Option<Affinity>,
+    spread: Vec<Spread>,
     node_name: String,
 ) -> model::SchedulingRules {
-    let Affinity {
-        node_affinity,
-        pod_anti_affinity,
-    } = affinity.unwrap_or_default();
-    let required = node_affinity
-        .and_then(|affinity| affinity.required)
-        .unwrap_or_default();
-    let anti_affinity_terms = pod_anti_affinity.unwrap_or_default().required;
+    let mut affinity = affinity.unwrap_or_default();
+    let required = affinity
+        .node_affinity
+        .take()
+        .and_then(|affinity| affinity.required);
     model::SchedulingRules {
         tolerations: convert_all(tolerations),
         labels,
         node_name: super::non_empty(node_name),
-        terms: required.terms(),
-        anti_affinity: anti_affinity_terms
+        terms: required.unwrap_or_default().terms(),
+        anti_affinity: affinity.into_anti_affinity(),
+        spread: spread
             .into_iter()
-            .filter_map(AffinityTerm::into_same_namespace_term)
+            .filter_map(Spread::into_required)
             .collect(),
     }
 }

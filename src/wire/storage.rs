@@ -208,6 +208,27 @@ struct Source {
     local: Option<Directory>,
     #[prost(message, optional, tag = "22")]
     csi: Option<Csi>,
+    #[prost(message, optional, tag = "1")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    gce_persistent_disk: Option<Ignored>,
+    #[prost(message, optional, tag = "2")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    aws_elastic_block_store: Option<Ignored>,
+    #[prost(message, optional, tag = "8")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cinder: Option<Ignored>,
+    #[prost(message, optional, tag = "13")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    azure_file: Option<Ignored>,
+    #[prost(message, optional, tag = "14")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    vsphere_volume: Option<Ignored>,
+    #[prost(message, optional, tag = "16")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    azure_disk: Option<Ignored>,
+    #[prost(message, optional, tag = "18")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    portworx_volume: Option<Ignored>,
 }
 
 #[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
@@ -270,8 +291,24 @@ impl Source {
                 host_path: Some(_), ..
             } => "hostPath".to_owned(),
             Self { nfs: Some(_), .. } => "nfs".to_owned(),
-            Self { .. } => "other".to_owned(),
+            Self { .. } => self.migrated_driver().unwrap_or("other").to_owned(),
         }
+    }
+
+    /// The CSI driver that serves a type which Kubernetes once handled itself.
+    /// <https://kubernetes.io/docs/concepts/storage/volumes/#migrating-to-csi-drivers-from-in-tree-plugins>
+    fn migrated_driver(&self) -> Option<&'static str> {
+        let drivers = [
+            (&self.gce_persistent_disk, "pd.csi.storage.gke.io"),
+            (&self.aws_elastic_block_store, "ebs.csi.aws.com"),
+            (&self.cinder, "cinder.csi.openstack.org"),
+            (&self.azure_file, "file.csi.azure.com"),
+            (&self.vsphere_volume, "csi.vsphere.vmware.com"),
+            (&self.azure_disk, "disk.csi.azure.com"),
+            (&self.portworx_volume, "pxd.portworx.com"),
+        ];
+        let found = drivers.into_iter().find(|(source, _)| source.is_some());
+        found.map(|(_, driver)| driver)
     }
 }
 

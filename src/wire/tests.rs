@@ -438,3 +438,13 @@ fn the_requests_of_a_template_count_init_containers_and_sidecars() {
     assert_eq!(template.requests.millicores, Some(2100));
     assert_eq!(template.requests.memory_bytes, Some(1 << 30));
 }
+
+#[test]
+fn an_in_tree_disk_has_the_driver_that_serves_it() {
+    let mut snapshot = Snapshot::default();
+    let raw = message(&[(2, &message(&[(2, &message(&[(2, b"")]))]))]);
+    read_protobuf::<Volume>(raw.into(), &mut snapshot).expect("well-formed");
+    let volume = &snapshot.volumes[0];
+    assert_eq!(volume.driver(), Some("ebs.csi.aws.com"));
+    assert!(volume.is_on_network());
+}

@@ -117,6 +117,12 @@ items:
 - apiVersion: apps/v1
   kind: StatefulSet
   metadata:
+    name: prometheus-k8s
+    ownerReferences:
+    - {apiVersion: monitoring.coreos.com/v1, kind: Prometheus, name: k8s, uid: o2, controller: true}
+- apiVersion: apps/v1
+  kind: StatefulSet
+  metadata:
     name: stolon-keeper
   spec:
     template:

@@ -160,6 +160,8 @@ fn managers_are_detected_and_reported_with_an_alternative() {
       smaller  planned; Helm reverts this with the next upgrade, unless its number of replicas in the values of release own has the value 2
     pg-postgresql-read: Helm (label app.kubernetes.io/managed-by=Helm)
       smaller  planned; Helm reverts this with the next upgrade, unless readReplicas.replicaCount or its equivalent in the values of release pg has the value 2
+    prometheus-k8s: Prometheus operator (owner Prometheus k8s)
+      smaller  refused; change spec.replicas of prometheus/k8s
     rendered: Helm (label heritage=Helm)
       smaller  planned; Helm reverts this with the next upgrade, unless replicas or its equivalent in the values of its chart has the value 2
     stolon-keeper: stolon (label component=stolon-keeper)

@@ -431,6 +431,33 @@ fn status_suggests_the_resize_for_a_full_volume_and_a_small_template() {
     );
 }
 
+#[test]
+fn under_the_prometheus_operator_only_the_pvcs_grow() {
+    let scene = expandable("online");
+    let owner = json!({
+        "apiVersion": "monitoring.coreos.com/v1",
+        "kind": "Prometheus",
+        "name": "k8s",
+        "uid": "o",
+        "controller": true,
+    });
+    scene.patch(SET, json!({"metadata": {"ownerReferences": [owner]}}));
+    let before = manifest(&scene);
+    let output = scene.run(&RESIZE).expect_exit(0);
+    assert_eq!(requested(&scene), ["20Gi"; 3]);
+    assert_eq!(manifest(&scene), before);
+    assert!(output.contains("do not change spec.storage of prometheus/k8s yet"));
+
+    let advice = || finding(&scene.status("q"), "template-smaller").to_string();
+    assert!(advice().contains("whenDeleted there to Retain"));
+    let policy = json!({"whenDeleted": "Retain"});
+    scene.patch(
+        SET,
+        json!({"spec": {"persistentVolumeClaimRetentionPolicy": policy}}),
+    );
+    assert!(advice().contains("set 20Gi in spec.storage of prometheus/k8s"));
+}
+
 /// Containers that do not run, so that no kubelet has to report their size, and the revision with
 /// 2Gi of memory.
 pub(crate) fn with_larger_revision() -> Scene {

@@ -10,6 +10,7 @@ pub(super) mod head;
 pub(super) mod index;
 pub(super) mod leadership;
 pub(super) mod members;
+mod neighbours;
 pub mod outside;
 pub(super) mod owners;
 pub(crate) mod places;
@@ -222,6 +223,7 @@ pub enum Rollout {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::struct_excessive_bools, reason = "independent properties")]
 pub struct Owner {
     /// Its name: "Zalando postgres-operator", "Helm".
     pub title: String,
@@ -242,6 +244,10 @@ pub struct Owner {
     pub volumes: Option<String>,
     /// Whether it reverts changes to the StatefulSet by itself.
     pub reverts: bool,
+    /// Whether it is an operator that manages only the StatefulSet, and leaves its pods and PVCs
+    /// alone.
+    #[serde(skip)]
+    pub leaves_pods: bool,
     /// Whether it is a deployment tool (Argo CD, Flux, Helm) and not an operator: its refusal can
     /// be overridden.
     pub is_gitops: bool,

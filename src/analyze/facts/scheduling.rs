@@ -5,9 +5,9 @@ use std::fmt;
 
 use itertools::Itertools;
 
-use super::index::in_namespace;
+use super::neighbours;
 use super::reach::describe_affinity;
-use crate::model::{Amounts, Node, NodeName, Pod, PodName, Snapshot, Taint, Volume, Workload};
+use crate::model::{Amounts, Node, PodName, Snapshot, Taint, Volume, Workload};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Conflict<'a> {
@@ -21,6 +21,8 @@ pub enum Conflict<'a> {
         pod: &'a str,
         topology: &'a str,
     },
+    /// The node lacks this label, or the nodes with its value have too many of the pods.
+    Spread(&'a str),
     /// Even the empty node would have too little of this resource.
     TooSmall(&'static str),
     /// This volume is pinned to other nodes.
@@ -45,9 +47,10 @@ impl fmt::Display for Conflict<'_> {
             Self::AntiAffinity { pod, topology } => {
                 write!(
                     f,
-                    "{pod} runs there, which violates the pod's anti-affinity ({topology})"
+                    "{pod} runs there, which violates an anti-affinity ({topology})"
                 )
             }
+            Self::Spread(topology) => write!(f, "violates the pod's topology spread ({topology})"),
             Self::TooSmall(resource) => {
                 write!(f, "less allocatable {resource} than the pod requests")
             }
@@ -95,7 +98,7 @@ pub fn conflicts<'a>(
             .map(Conflict::Taint),
     );
     found.extend((!rules.selects(node)).then_some(Conflict::NotSelected));
-    found.extend(anti_affinity(snapshot, set, node, leaving));
+    found.extend(neighbours::conflicts(snapshot, set, node, leaving));
     let exceeds = |of: fn(Amounts) -> Option<u64>| {
         of(node.allocatable).is_some_and(|all| of(set.template.requests) > Some(all))
     };
@@ -155,38 +158,4 @@ fn driver_conflict<'a>(
         attached: attached.len(),
         limit,
     })
-}
-
-fn anti_affinity<'a>(
-    snapshot: &'a Snapshot,
-    set: &'a Workload,
-    node: &Node,
-    leaving: &[&PodName],
-) -> Option<Conflict<'a>> {
-    let neighbours = in_namespace(&snapshot.pods, set.meta.namespace.as_str(), |pod| &pod.meta);
-    set.template
-        .scheduling
-        .anti_affinity
-        .iter()
-        .find_map(|term| {
-            let value = node.meta.labels.get(&term.topology)?;
-            let in_same_domain = |name: &NodeName| {
-                snapshot.nodes.iter().any(|one| {
-                    one.meta.name == name.0 && one.meta.labels.get(&term.topology) == Some(value)
-                })
-            };
-            let is_other = |pod: &&Pod| {
-                term.from.matches(&pod.meta.labels)
-                    && !leaving.contains(&&pod.name())
-                    && !pod.has_ended()
-            };
-            let other = neighbours
-                .iter()
-                .filter(is_other)
-                .find(|pod| pod.node.as_ref().is_some_and(in_same_domain))?;
-            Some(Conflict::AntiAffinity {
-                pod: &other.meta.name,
-                topology: &term.topology,
-            })
-        })
 }

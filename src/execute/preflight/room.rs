@@ -98,11 +98,14 @@ struct Reachable<'a> {
 }
 
 impl Reachable<'_> {
-    /// A conflict that only a person ends. The planner judges failed nodes, and anti-affinity
-    /// changes while members move.
+    /// A conflict that only a person ends. The planner judges failed nodes, and the
+    /// neighbours change while members move.
     fn lasting_conflict(&self) -> Option<String> {
         let conflict = self.conflicts.iter().find(|conflict| {
-            !matches!(conflict, Conflict::NotReady | Conflict::AntiAffinity { .. })
+            !matches!(
+                conflict,
+                Conflict::NotReady | Conflict::AntiAffinity { .. } | Conflict::Spread(_)
+            )
         })?;
         Some(format!("node/{}: {conflict}", self.node.meta.name))
     }

@@ -141,10 +141,7 @@ pub fn resize_containers(
             .chain(check_revision(situation))
             .chain(objections(sizes, &to)),
     );
-    found.extend(owner::check(
-        situation,
-        Touched::Setting("the resources", |_| None),
-    ));
+    found.extend(owner::check(situation, Touched::Setting("the resources")));
     found.extend(owner::check(
         situation,
         Touched::Manifest(

@@ -17,8 +17,10 @@ pub(crate) enum Touched<'t> {
     /// This function fills in the operator's command for a switchover.
     Roles(&'t dyn Fn(&Text) -> Text),
     Replicas,
-    /// A setting, and its place in the resource of an operator.
-    Setting(&'t str, fn(&Owner) -> Option<String>),
+    /// All PVCs of a template get another size or class.
+    Volumes,
+    /// A setting that the resource of an operator has too.
+    Setting(&'t str),
     /// The StatefulSet, which Argo CD or Flux would revert with this risk.
     Manifest(&'t str),
 }
@@ -40,8 +42,14 @@ fn judge(owner: &Owner, touched: Touched<'_>) -> Option<Objection> {
     };
     let restarts = || refuse(Rule::Owner, "the operator restarts its members");
     let is_operator = owner.reverts && !owner.is_gitops;
+    let manages_pods = is_operator && !owner.leaves_pods;
+    let sets = |setting: &str, field: Option<&String>| {
+        let elsewhere = format!("{setting} in the operator's resource");
+        let fix = format!("change {}", field.unwrap_or(&elsewhere));
+        refuse(Rule::Owner, &format!("the operator sets {setting}")).fix(fix)
+    };
     match touched {
-        Touched::Pods => is_operator.then(|| {
+        Touched::Pods => manages_pods.then(|| {
             let own_way = owner.restart.clone();
             let fix = own_way.unwrap_or_else(|| "use the restart of the operator".into());
             restarts().fix(fix).under(Rule::Operator)
@@ -52,7 +60,7 @@ fn judge(owner: &Owner, touched: Touched<'_>) -> Option<Objection> {
                  the pods",
             )
         }),
-        Touched::Placement => is_operator.then(|| {
+        Touched::Placement => manages_pods.then(|| {
             refuse(
                 Rule::Operator,
                 "an operator has its own procedure for moving members, and may react while the pod \
@@ -67,14 +75,14 @@ fn judge(owner: &Owner, touched: Touched<'_>) -> Option<Objection> {
             let objection = refuse(Rule::Owner, "a change of the replicas would be reverted");
             with_way_to_scale(objection, owner)
         }),
-        Touched::Setting(setting, field) => is_operator.then(|| {
-            let elsewhere = || format!("{setting} in the operator's resource");
-            let fix = format!("change {}", field(owner).unwrap_or_else(elsewhere));
-            refuse(Rule::Owner, &format!("the operator sets {setting}")).fix(fix)
-        }),
+        Touched::Volumes => manages_pods.then(|| sets("the volumes", owner.volumes.as_ref())),
+        Touched::Setting(setting) => is_operator.then(|| sets(setting, None)),
         Touched::Manifest(risk) => (owner.reverts && owner.is_gitops).then(|| {
             let source = owner.instead.as_deref().unwrap_or("its source");
-            let fix = format!("suspend its synchronization until {source} has the new values");
+            let fix = format!(
+                "in this order: suspend its synchronization, repeat this command with --allow \
+                 revert, put the new values into {source}, and resume the synchronization"
+            );
             refuse(Rule::Gitops, risk).fix(fix)
         }),
     }

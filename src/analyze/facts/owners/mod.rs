@@ -2,16 +2,20 @@
 
 mod charts;
 mod operators;
+mod prometheus;
 
 use super::Owner;
 use crate::model::{Meta, Workload};
 use crate::phrase::{Text, name_or_quote};
 pub use operators::{PODS_ONLY_OPERATORS, pods_only_operator_hints};
+pub(crate) use prometheus::template_advice;
 
 pub(crate) fn of(workload: &Workload) -> Option<Owner> {
     let meta = &workload.meta;
     let deployer = || gitops_owner(meta, "apps/StatefulSet").or_else(|| charts::of(meta));
-    operators::of(meta).or_else(|| detect_stolon(workload, deployer()))
+    prometheus::of(meta)
+        .or_else(|| operators::of(meta))
+        .or_else(|| detect_stolon(workload, deployer()))
 }
 
 /// Argo CD or Flux, if they manage an object and revert changes of it. `kind` as in Argo CD's

@@ -363,6 +363,7 @@ impl Operator {
                 )
             }),
             reverts: true,
+            leaves_pods: false,
             is_gitops: false,
         }
     }

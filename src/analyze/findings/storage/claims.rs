@@ -8,7 +8,7 @@ use crate::model::{
     Change, Claim, ClaimTemplate, Code, Command, Event, Expansion, Finding, Form, Request,
     Resource, Severity, StorageClass, Variant, Verb,
 };
-use crate::phrase;
+use crate::phrase::{self, text};
 
 /// An expansion that takes longer is reported as stuck.
 const EXPANSION_SECONDS: i64 = 600;
@@ -71,7 +71,7 @@ fn check_claim(
     }
     findings.extend(
         pvc.template
-            .and_then(|template| check_template_match(pvc, claim, template)),
+            .and_then(|template| check_template_match(context, pvc, claim, template)),
     );
 }
 
@@ -368,7 +368,7 @@ fn check_template_size(context: &SetContext<'_>, template: &ClaimTemplate) -> Op
     let size = template.size_bytes.filter(|size| *size < largest)?;
     // Some operators expand new PVCs themselves.
     owners::of(context.workload)
-        .is_none_or(|owner| owner.is_gitops || !owner.reverts)
+        .is_none_or(|owner| owner.is_gitops || !owner.reverts || owner.leaves_pods)
         .then_some(())?;
     let predicate = format!(
         "has PVCs of {}, but {} in volumeClaimTemplate {}",
@@ -381,15 +381,19 @@ fn check_template_size(context: &SetContext<'_>, template: &ClaimTemplate) -> Op
         Code::TemplateSmaller,
         context.workload,
         predicate,
-    );
+    )
+    .why("a new member gets a volume that may be too small for the data");
+    let snapshot = context.index.snapshot();
     Some(
-        finding
-            .why("a new member gets a volume that may be too small for the data")
-            .next(resize_command(context, template, largest)),
+        match owners::template_advice(snapshot, context.workload, &phrase::quantity(largest)) {
+            Some(advice) => finding.option(advice, None),
+            None => finding.next(resize_command(context, template, largest)),
+        },
     )
 }
 
 fn check_template_match(
+    context: &SetContext<'_>,
     pvc: &ClaimContext<'_>,
     claim: &Claim,
     template: &ClaimTemplate,
@@ -408,11 +412,38 @@ fn check_template_match(
     }
     let predicate = format!("does not match volumeClaimTemplate {}", template.name);
     let evidence = differences.join("; ");
+    let finding = Finding::new(Severity::Warning, Code::ClaimDiffers, &pvc.name, predicate)
+        .evidence(evidence)
+        .why("the StatefulSet controller never changes an existing PVC");
+    let Some(command) = follow_template(context, claim, template) else {
+        return Some(finding);
+    };
+    let snapshot = context.index.snapshot();
+    let keep = owners::template_advice(snapshot, context.workload, "its size and class")
+        .unwrap_or_else(|| "put its size and class into the template".into());
     Some(
-        Finding::new(Severity::Warning, Code::ClaimDiffers, &pvc.name, predicate)
-            .evidence(evidence)
-            .why("the StatefulSet controller never changes an existing PVC"),
+        finding
+            .option("if the template is right, change the PVCs", command)
+            .option(text!("if the PVC is right, {}", keep), None),
     )
+}
+
+/// The command that gives the PVCs the size and the class of their template, if they lack either.
+fn follow_template(
+    context: &SetContext<'_>,
+    claim: &Claim,
+    template: &ClaimTemplate,
+) -> Option<Command> {
+    let bytes = differs_in_size(claim, template).and(template.size_bytes);
+    if differs_in_class(claim, template).is_none() {
+        return Some(resize_command(context, template, bytes?));
+    }
+    Some(context.plugin(Request::MigrateVolumes {
+        set: context.workload.name(),
+        class: template.class.clone(),
+        bytes,
+        template: (context.workload.claim_templates.len() > 1).then(|| template.name.clone()),
+    }))
 }
 
 /// A larger PVC is a finding about the template.

@@ -135,6 +135,7 @@ fn effort(conflicts: &[Conflict<'_>]) -> usize {
     let of_one = |conflict: &Conflict<'_>| match conflict {
         Conflict::Taint(taint) if taint.key.starts_with("node-role.kubernetes.io/") => 8,
         Conflict::AntiAffinity { .. }
+        | Conflict::Spread(_)
         | Conflict::Deleting
         | Conflict::Pinned(_)
         | Conflict::NoDriver(_) => 4,
@@ -229,7 +230,10 @@ fn remedies(
             Conflict::NoDriver(_) => {
                 Remedy::new(format!("start the CSI driver on {name}"), describe())
             }
-            Conflict::AntiAffinity { .. } | Conflict::Deleting | Conflict::Pinned(_) => {
+            Conflict::AntiAffinity { .. }
+            | Conflict::Spread(_)
+            | Conflict::Deleting
+            | Conflict::Pinned(_) => {
                 return None;
             }
         })

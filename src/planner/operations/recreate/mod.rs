@@ -99,10 +99,7 @@ pub fn decide(situation: &Situation<'_>, request: &Recreate<'_>) -> Result<Decis
     let unread = situation.snapshot.gap(Resource::Services);
     found.extend(unread.map(|gap| Rule::NotRead.unknown(gap.to_string())));
     found.extend(check_not_deleting(situation));
-    found.extend(owner::check(
-        situation,
-        Touched::Setting("the StatefulSet", |_| None),
-    ));
+    found.extend(owner::check(situation, Touched::Setting("the StatefulSet")));
     found.extend(check_recreatable(situation));
     found.extend(check_competitors(request.competitors));
     found.extend(check_templates(situation, new, &change));

@@ -459,9 +459,7 @@ fn every_reason_against_a_node_counts() {
     };
     assert_eq!(
         reason(&near),
-        format!(
-            "target: node-4: db-1 runs there, which violates the pod's anti-affinity ({ZONE_LABEL})"
-        )
+        format!("target: node-4: db-1 runs there, which violates an anti-affinity ({ZONE_LABEL})")
     );
 }
 

@@ -7,6 +7,7 @@ mod expansion;
 mod fit;
 
 use super::{Action, Restart, Schedule};
+use crate::analyze::template_advice;
 use crate::model::{Claim, ClaimTemplate, Objection, PodName, Rule};
 use crate::phrase::{Text, few, kubectl, list, quantity, text};
 use crate::plan::{RestartKind, StorageChange};
@@ -25,6 +26,11 @@ fn template<'a>(situation: &Situation<'a>, storage: &StorageChange) -> Option<&'
         .claim_templates
         .iter()
         .find(|template| template.name == storage.volume.template)
+}
+
+fn is_template_outdated(situation: &Situation<'_>, storage: &StorageChange) -> bool {
+    template(situation, storage)
+        .is_some_and(|old| !storage.volume.is_met(old.size_bytes, old.class.as_ref()))
 }
 
 /// The PVC of an ordinal, if the change applies to its StatefulSet.
@@ -169,13 +175,14 @@ pub(in crate::planner) fn outline(
     pod_actions: impl FnOnce() -> Result<Schedule, Vec<Objection>>,
 ) -> Result<Schedule, Vec<Objection>> {
     let is_expansion = restart.rolling.kind == RestartKind::Expansion;
+    // Only its operator can give the StatefulSet another template for good.
+    let owner = situation.database.head.owner.as_ref();
     let recreates = !storage.keeps_template
-        && template(situation, storage)
-            .is_some_and(|old| !storage.volume.is_met(old.size_bytes, old.class.as_ref()));
+        && !owner.is_some_and(|owner| owner.leaves_pods)
+        && is_template_outdated(situation, storage);
     let mut objections = check_required_reads(situation);
     objections.extend(check_not_deleting(situation));
-    let volumes = Touched::Setting("the volumes", |owner| owner.volumes.clone());
-    objections.extend(owner::check(situation, volumes));
+    objections.extend(owner::check(situation, Touched::Volumes));
     if is_expansion {
         objections.extend(expansion::objections(situation, storage));
     }
@@ -294,6 +301,11 @@ pub fn storage_notes(
         notes.extend(volume.class.iter().map(|class| {
             text!("if the volumes of {class} are local, they pin the members to nodes")
         }));
+    }
+
+    if let Some(advice) = template_advice(situation.snapshot, set, &volume.to_string()) {
+        notes.extend(is_template_outdated(situation, storage).then_some(advice));
+        return notes;
     }
 
     let values = |prefix: &String| {
