@@ -1,4 +1,4 @@
-//! Finds out whether the binding of a PV or a PVC stands in a manifest that is applied again.
+//! The tools that apply the manifest of a PV or a PVC again, and whether it has the binding.
 //! <https://kubernetes.io/docs/reference/using-api/server-side-apply/#field-management>
 
 use serde_json::Value;
@@ -14,6 +14,16 @@ const POLICY: &str = "persistentVolumeReclaimPolicy";
 /// The field managers that apply their manifests again with the operation `Update`, and leave no
 /// [`LAST_APPLIED`]. Provisioners use that operation too, but only once.
 const UPDATING_MANAGERS: [&str; 3] = ["helm", "helm-controller", "Terraform"];
+
+/// The entries in the `managedFields` of an object whose tools apply their manifest again.
+pub(super) fn applying_managers(object: &Value) -> impl Iterator<Item = &Value> {
+    elements(&object["metadata"]["managedFields"]).filter(|entry| {
+        entry["operation"] == "Apply"
+            || UPDATING_MANAGERS
+                .iter()
+                .any(|name| entry["manager"] == *name)
+    })
+}
 
 /// The manifest of an object.
 #[derive(Debug, PartialEq, Eq)]
@@ -40,14 +50,7 @@ impl Manifest {
         let owns = |entry: &Value, field: &str| {
             entry["fieldsV1"]["f:spec"][format!("f:{field}")].is_object()
         };
-        let is_repeated = |entry: &&Value| {
-            entry["operation"] == "Apply"
-                || UPDATING_MANAGERS
-                    .iter()
-                    .any(|name| entry["manager"] == *name)
-        };
-        let mut entries = elements(&metadata["managedFields"]).filter(is_repeated);
-        if let Some(entry) = entries.find(|entry| owns(entry, field)) {
+        if let Some(entry) = applying_managers(object).find(|entry| owns(entry, field)) {
             return Some(Self {
                 manager: name_or_quote(entry["manager"].as_str().unwrap_or_default()),
                 deletes_volume: owns(entry, POLICY) && object["spec"][POLICY] == "Delete",

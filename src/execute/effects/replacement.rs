@@ -23,9 +23,9 @@ use super::binding::{
 };
 use super::fence::Fence;
 use super::hold::{Hold, is_held_down};
-use super::manifests::{LAST_APPLIED, Manifest};
+use super::manifests::{LAST_APPLIED, Manifest, applying_managers};
 use super::{StageProgress, elements, nodes, pick};
-use crate::cluster::{Cause, ClusterError, Pv, Pvc, RequestMode, Stored};
+use crate::cluster::{Cause, ClusterError, MANAGER, Pv, Pvc, RequestMode, Stored};
 use crate::model::{
     DATA_SINCE_ANNOTATION, FENCE_LABEL, HELPER_LABEL, HOLD_FINALIZER, OUT_OF_SERVICE_TAINT,
     POSITION_ANNOTATION, PVC_PROTECTION, Uid, original_claim, parse_quantity,
@@ -187,6 +187,7 @@ impl Replacement<'_> {
                 && !claim.is_terminating()
             {
                 complete!(self.bindings().bind(&assignment.volume, claim));
+                self.restore_managers(claim, &assignment.manifest).await?;
                 self.bindings()
                     .settle(claim.name(), assignment.volume.name())
                     .await?;
@@ -511,6 +512,27 @@ impl Replacement<'_> {
         Ok(())
     }
 
+    /// Whoever creates an object manages all its fields, and the next server-side apply of another
+    /// value would fail, such as an upgrade by Helm 4.
+    async fn restore_managers(&self, claim: &Pvc, manifest: &Pvc) -> Result<(), ClusterError> {
+        let mut managers: Vec<&Value> = applying_managers(manifest.json()).collect();
+        let current = || elements(&claim.json()["metadata"]["managedFields"]);
+        if managers
+            .iter()
+            .all(|old| current().any(|entry| entry == *old))
+        {
+            return Ok(());
+        }
+        let is_other = |entry: &&Value| {
+            entry["manager"] != MANAGER
+                && applying_managers(manifest.json()).all(|old| old["manager"] != entry["manager"])
+        };
+        managers.extend(current().filter(is_other));
+        let patch = json!({"metadata": {"uid": claim.uid(), "managedFields": managers}});
+        self.bindings().claims().patch(claim.name(), &patch).await?;
+        Ok(())
+    }
+
     async fn fence(&self, assignments: &[Assignment]) -> Result<StageProgress, ClusterError> {
         let object = |name: &str, uid: &str| ObjectRef {
             name: name.to_owned(),
@@ -692,7 +714,7 @@ pub(in crate::execute) fn replacement_claim(old: &Pvc, volume: Option<&str>) -> 
         spec.insert("volumeName".to_owned(), json!(name));
     }
 
-    json!({
+    let mut claim = json!({
         "apiVersion": "v1",
         "kind": "PersistentVolumeClaim",
         "metadata": {
@@ -701,7 +723,12 @@ pub(in crate::execute) fn replacement_claim(old: &Pvc, volume: Option<&str>) -> 
             "annotations": annotations,
         },
         "spec": spec,
-    })
+    });
+    let managers: Vec<&Value> = applying_managers(old.json()).collect();
+    if !managers.is_empty() {
+        claim["metadata"]["managedFields"] = json!(managers);
+    }
+    claim
 }
 
 #[cfg(test)]

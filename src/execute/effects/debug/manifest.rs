@@ -3,10 +3,11 @@
 use serde_json::{Value, json};
 
 use super::Debugger;
-use crate::cluster::ClusterError;
+use crate::cluster::{ClusterError, Stored};
 use crate::execute::effects::helper::{self, copy_container, has_name_of};
 use crate::execute::effects::migrate::{IDLE, Side, VOLUMES_DIR, WORK_DIR, security_contexts};
-use crate::execute::effects::{elements, pod_template, remove, statefulset};
+use crate::execute::effects::pod_template::{self, Origin};
+use crate::execute::effects::{elements, remove, statefulset};
 use crate::plan::{DebugStage, HelperPod, HelperVolumes, Operation};
 
 const WORK_VOLUME: &str = "kubectl-stateful";
@@ -61,7 +62,11 @@ impl Debugger<'_> {
 
         let spec = &mut pod["spec"];
         if matches!(stage, DebugStage::Save | DebugStage::Restore) {
-            self.prepare_for_copy(spec, &member["spec"], stage)?;
+            let origin = Origin {
+                set: set.json(),
+                admitted: held.as_ref().map(Stored::json),
+            };
+            self.prepare_for_copy(spec, origin, stage)?;
         } else {
             self.prepare_for_shell(spec, &template["spec"], member);
         }
@@ -125,7 +130,7 @@ impl Debugger<'_> {
     fn prepare_for_copy(
         &self,
         spec: &mut Value,
-        member: &Value,
+        origin: Origin<'_>,
         stage: DebugStage,
     ) -> Result<(), ClusterError> {
         let mut volumes = Vec::new();
@@ -143,9 +148,9 @@ impl Debugger<'_> {
             }
         }
 
-        let server = pod_template::container(member, self.target.container.as_str())
+        let server = pod_template::container(origin.spec(), self.target.container.as_str())
             .map_err(ClusterError::Malformed)?;
-        let (of_pod, of_container) = security_contexts(member, server, Side::Writer);
+        let (of_pod, of_container) = security_contexts(origin, server, Side::Writer);
         spec["securityContext"] = of_pod;
         spec["volumes"] = json!(volumes);
         spec["containers"][0]["securityContext"] = of_container;

@@ -9,7 +9,8 @@ use serde_json::Value;
 use super::Migration;
 use super::pods::runs_as_member;
 use crate::cluster::{ClusterError, Stored};
-use crate::execute::effects::{elements, pod_template, statefulset};
+use crate::execute::effects::pod_template::{self, Origin};
+use crate::execute::effects::{elements, statefulset};
 use crate::model::{Answer, Rule, Script, Verdict};
 use crate::phrase::{Quote, Text, kubectl, list, name_or_quote, text};
 use crate::plan::Relocation;
@@ -45,7 +46,11 @@ pub(super) fn take_ownership(set: &Stored<StatefulSet>) -> TakeOwnership {
 
 /// The note for a copy without root of a volume that the member's `pod` mounts with a `subPath`.
 pub(in crate::execute) fn sub_path_note(pod: &Value, relocation: &Relocation) -> Option<Text> {
-    let spec = &pod["spec"];
+    let origin = Origin {
+        set: &Value::Null,
+        admitted: Some(pod),
+    };
+    let spec = origin.spec();
     let database = pod_template::container(spec, relocation.container.as_str()).ok()?;
     let is_copied = |mount: &Value| {
         relocation
@@ -57,7 +62,7 @@ pub(in crate::execute) fn sub_path_note(pod: &Value, relocation: &Relocation) ->
         .chain(elements(&spec["initContainers"]))
         .flat_map(|container| elements(&container["volumeMounts"]))
         .any(|mount| is_copied(mount) && has_sub_path(mount));
-    if !copies_sub_path || !runs_as_member(spec, database) {
+    if !copies_sub_path || !runs_as_member(origin, database) {
         return None;
     }
     Some(
@@ -76,14 +81,21 @@ impl Migration<'_> {
         }
         let set = statefulset::read(self.cluster, self.workload).await?;
         let member = self.member_pod().await?;
-        let spec = match &member {
-            Some(pod) => &pod.json()["spec"],
-            None => &set.json()["spec"]["template"]["spec"],
+        let origin = Origin {
+            set: set.json(),
+            admitted: member.as_ref().map(Stored::json),
         };
-        let container = pod_template::container(spec, self.relocation.container.as_str())
+        let container = pod_template::container(origin.spec(), self.relocation.container.as_str())
             .map_err(ClusterError::Malformed)?;
-        if !runs_as_member(spec, container) {
+        if !runs_as_member(origin, container) {
             return Ok(Verdict::Passes);
+        }
+
+        if member.as_ref().is_none_or(|pod| pod.node().is_none()) {
+            let member = &self.relocation.member;
+            return Ok(Verdict::unknown(format!(
+                "the owners of the files are unknown: {member} does not run"
+            )));
         }
 
         let mut verdict = Verdict::Passes;

@@ -110,7 +110,7 @@ impl Blueprint<'_> {
         let database = pod_template::container(template, relocation.container.as_str())?;
         let member = self.origin.spec();
         let admitted = pod_template::container(member, relocation.container.as_str())?;
-        let (mut pod_context, context) = security_contexts(member, admitted, side);
+        let (mut pod_context, context) = security_contexts(self.origin, admitted, side);
         if let Relabelling::ToLevel(level) = &self.relabelling {
             pod_context["seLinuxOptions"] = json!({"level": level});
         }
@@ -328,23 +328,47 @@ fn pin_to_node(spec: &mut Map<String, Value>, node: &str) {
 }
 
 /// Whether the copy pods run as the user of the member instead of root.
-pub(super) fn runs_as_member(spec: &Value, database: &Value) -> bool {
+pub(super) fn runs_as_member(origin: Origin<'_>, database: &Value) -> bool {
     let requires_non_root = |owner: &Value| owner["securityContext"]["runAsNonRoot"] == json!(true);
-    requires_non_root(spec) || requires_non_root(database)
+    // A template proves nothing: admission may reject it.
+    let has_root = origin
+        .admitted
+        .is_some_and(|pod| lets_root_write_to_claim(&pod["spec"]));
+    (requires_non_root(origin.spec()) || requires_non_root(database)) && !has_root
 }
 
-/// The security contexts of pod and container: root with the capabilities for copying, or the user
-/// of the member if its pod has `runAsNonRoot`. The reader has no `fsGroup`, because the
-/// kubelet would change the group of all files under the running member.
+/// Whether a container may write to a PVC as root, such as an init container that runs `chown`.
+fn lets_root_write_to_claim(spec: &Value) -> bool {
+    let is_claim = |mount: &Value| {
+        elements(&spec["volumes"]).any(|volume| {
+            volume["name"] == mount["name"] && volume["persistentVolumeClaim"].is_object()
+        })
+    };
+    let mut containers = elements(&spec["initContainers"]).chain(elements(&spec["containers"]));
+    containers.any(|container| {
+        let effective = |field: &str| {
+            let own = container["securityContext"].get(field);
+            own.or(spec["securityContext"].get(field))
+        };
+        let mut mounts = elements(&container["volumeMounts"]);
+        effective("runAsNonRoot").is_none_or(|value| value == false)
+            && effective("runAsUser").is_none_or(|user| user == 0)
+            && mounts.any(|mount| is_claim(mount) && mount["readOnly"] != true)
+    })
+}
+
+/// The security contexts of pod and container: root with the capabilities for copying, unless they
+/// [run as the member](runs_as_member). The reader has no `fsGroup`, because the kubelet would
+/// change the group of all files under the running member.
 /// <https://kubernetes.io/docs/tasks/configure-pod-container/security-context/>
 pub(in crate::execute::effects) fn security_contexts(
-    spec: &Value,
+    origin: Origin<'_>,
     database: &Value,
     side: Side,
 ) -> (Value, Value) {
-    let mut pod = security_context(spec);
+    let mut pod = security_context(origin.spec());
     let mut container = security_context(database);
-    let as_member = runs_as_member(spec, database);
+    let as_member = runs_as_member(origin, database);
 
     if (side == Side::Reader || !as_member)
         && let Some(fields) = pod.as_object_mut()
@@ -365,6 +389,9 @@ pub(in crate::execute::effects) fn security_contexts(
     if !as_member {
         for field in ["runAsUser", "runAsGroup"] {
             container[field] = json!(0);
+        }
+        if pod["runAsNonRoot"] == true || container["runAsNonRoot"] == true {
+            container["runAsNonRoot"] = json!(false);
         }
         container["allowPrivilegeEscalation"] = json!(false);
         container["privileged"] = json!(false);

@@ -304,3 +304,37 @@ fn a_new_owner_is_announced_only_for_a_sub_path_that_is_copied_without_root() {
         );
     }
 }
+
+#[test]
+fn the_copy_runs_as_root_if_an_admitted_init_container_writes_to_the_volume_as_root() {
+    let spec = |mounted: &str| {
+        json!({
+            "securityContext": {"runAsNonRoot": true, "runAsUser": 472},
+            "initContainers": [{
+                "name": "chown",
+                "securityContext": {"runAsNonRoot": false, "runAsUser": 0},
+                "volumeMounts": [{"name": mounted}],
+            }],
+            "containers": [{"name": "postgres", "image": "grafana"}],
+            "volumes": [
+                {"name": "data", "persistentVolumeClaim": {"claimName": "data-db-2"}},
+                {"name": "mesh", "emptyDir": {}},
+            ],
+        })
+    };
+    let context = |mounted, is_admitted: bool| {
+        let pod = json!({"spec": spec(mounted)});
+        let admitted = is_admitted.then_some(&pod);
+        let writer = build_for_pod(
+            &spec(mounted),
+            admitted,
+            Relabelling::Harmless,
+            Side::Writer,
+        );
+        let context = &writer["spec"]["containers"][0]["securityContext"];
+        json!([context["runAsUser"], context["runAsNonRoot"]])
+    };
+    assert_eq!(context("data", true), json!([0, false]));
+    assert_eq!(context("data", false), json!([null, null]));
+    assert_eq!(context("mesh", true), json!([null, null]));
+}
