@@ -200,6 +200,7 @@ rules! {
     StaleVolume: "a member must be able to catch up from its old data";
     EmptyPrimary allow DataLoss: "it must start with all data; replicas would discard theirs";
     AllData allow DataLoss: "at least one member must keep the data";
+    LostDisk allow DataLoss: "a member must start with its data";
     Ephemeral allow DataLoss: "only the data on PVCs outlasts a pod";
     DataPlace allow DataLoss: "a new pod must find the data of the old one";
 

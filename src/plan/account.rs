@@ -422,6 +422,7 @@ pub(super) fn risks_to_data(mut rules: Vec<Rule>) -> impl Iterator<Item = &'stat
 fn risk_to_data(rule: Rule) -> Option<&'static str> {
     let risk = match rule {
         Rule::AllData => "all data is LOST, on all members",
+        Rule::LostDisk => "clients LOSE the data of the old volume",
         Rule::EmptyPrimary => "all data may be LOST: the primary may start without it",
         Rule::Ephemeral => "all data outside of PVCs is LOST with its pod",
         Rule::DataPlace => "clients LOSE the data that the new template does not use",

@@ -169,7 +169,10 @@ impl Progress {
         let mut lines = lines.into_iter().take(MAX_LINES);
         bar.set_message(lines.next().unwrap_or_default());
 
-        let further = lines.map(|line| format!("{INDENT}{line}")).join("\n");
+        // A name may be longer than a line, and one that the terminal wraps could not be cleared.
+        let fit =
+            |line: String| format!("{INDENT}{}", console::truncate_str(&line, columns, "..."));
+        let further = lines.map(fit).join("\n");
         if further.is_empty() {
             set_template(bar, template);
         } else {

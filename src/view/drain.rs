@@ -234,10 +234,7 @@ fn notes(outline: &Outline, flags: &Flags) -> Vec<String> {
             )
         }),
         has(Way::Migrate).then(|| {
-            format!(
-                "Local volumes are copied while their members run, one at a time; the old ones \
-                 stay on {node}."
-            )
+            format!("Local volumes are copied one member at a time; the old ones stay on {node}.")
         }),
     ];
     let migrations = outline

@@ -143,7 +143,7 @@ fn a_node_is_reported_as_free_only_without_members() {
 }
 
 #[test]
-fn a_node_with_the_volume_of_an_unscheduled_member_is_not_free() {
+fn an_unscheduled_member_leaves_a_node_that_is_drained_for_good() {
     let scene = postgres();
     scene.patch("nodes/node-3", json!({"spec": {"unschedulable": true}}));
     scene.patch(
@@ -151,10 +151,10 @@ fn a_node_with_the_volume_of_an_unscheduled_member_is_not_free() {
         json!({"spec": {"nodeName": null}, "status": {"phase": "Pending"}}),
     );
     let output = scene
-        .run(&["drain", "node-3", "--for-good", "--yes"])
-        .expect_exit(4);
+        .run(&["drain", "node-3", "--for-good", "--dry-run"])
+        .expect_exit(0);
     assert!(
-        output.contains("is down, and its volume is on node-3"),
+        output.contains("migrate db-2 node-3 -> node-2"),
         "{output:?}"
     );
 }

@@ -14,6 +14,7 @@
     - if that machine is certainly powered off, move {unpinned} to another node => MIGRATE
     - only if it is certainly powered off, mark it out of service, which replaces {unpinned} and all other pods there => OUT_OF_SERVICE
     - if {pinned} does not return, start {replica} empty on another node => REBUILD
+    - if the disk of {pinned} is lost, start {uncopied} without its data => REBUILD
 - codes: [node-pressure]
   options:
     - free the resource, or repair the node => describe node {name}
@@ -92,6 +93,7 @@
   options:
     - add a node that matches the node affinity of the volume, and has its disk => describe pv {name}
     - if the disk is lost, start {replica} empty on another node => REBUILD
+    - if the disk is lost, start {uncopied} without its data => REBUILD
 - codes: [node-out-of-service]
   options:
     - remove the taint if the machine was restarted => describe node {name}

@@ -248,6 +248,7 @@ fn way(situation: &Situation<'_>, row: &Row, request: &Drain) -> Way {
         |node: &Node| node.name() != request.node && situation.can_run(&row.pod, &volumes, node);
     let can_move = situation.snapshot.nodes.iter().any(fits);
     match (&row.node, request.for_good) {
+        (None, true) if situation.pod(&row.pod).is_some() => Way::Migrate,
         (None, _) => Way::Stopped,
         (Some(_), true) if has_own_volumes || !can_move => Way::Migrate,
         (Some(_), _) if can_move => Way::Move,
@@ -367,12 +368,12 @@ fn check_departure(
     let pod = &row.pod;
     match way {
         Way::Stopped if request.for_good => {
-            let reason = format!("{pod} is down, and its volume is on {node}");
+            let reason = format!("{pod} has no pod, and its volume is on {node}");
             let hint = text!("{} shows how to start it", situation.command("status", ""));
             vec![
                 Rule::NotReady
                     .permanent(reason)
-                    .requirement("a volume is copied while its member runs")
+                    .requirement("a volume is moved with the pod of its member")
                     .fix(hint),
             ]
         }

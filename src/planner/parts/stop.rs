@@ -255,8 +255,13 @@ pub(crate) fn outage_with(
 ) -> Option<String> {
     let estimate = estimate::describe(situation, member, work);
     if situation.is_alone() {
+        let noun = if situation.engine.is_generic() {
+            "workload"
+        } else {
+            "database"
+        };
         return Some(format!(
-            "{member} is the only member: the database is DOWN until its new pod is ready{estimate}"
+            "{member} is the only member: the {noun} is DOWN until its new pod is ready{estimate}"
         ));
     }
     if situation.topology.has_independent_servers() {

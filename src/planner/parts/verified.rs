@@ -16,7 +16,10 @@ use crate::planner::{Refusal, Situation};
 /// If the engine was never tested and `unverified` is not set.
 pub fn require_verified_engine(mut plan: Plan, unverified: bool) -> Result<Plan, Refusal> {
     let is_untested = |engine: &&Engine| match plan.goal {
-        Goal::Migrate { empty: true, .. } => !engine.is_rebuild_verified(),
+        // A member that starts without its data needs no resync.
+        Goal::Migrate { empty: true, .. } if !plan.accepts(Rule::LostDisk) => {
+            !engine.is_rebuild_verified()
+        }
         Goal::ScaleDown { .. }
         | Goal::Promote { .. }
         | Goal::Exchange { .. }

@@ -62,7 +62,7 @@ const EXEMPTIONS: &[Exemption] = &[
         because: "only root writes to the layer of these images, and the kubelets are asked",
     },
     Exemption {
-        tests: "pg-owner",
+        tests: "pg-owner own-pvc",
         from: &[Condition::Restricted],
         because: "only root can change the owner of files",
     },
@@ -82,7 +82,7 @@ const EXEMPTIONS: &[Exemption] = &[
         because: "it keeps journals in another namespace",
     },
     Exemption {
-        tests: "db-loop maria-loop redis-loop db-drain life-*",
+        tests: "db-loop maria-loop redis-loop db-drain life-* pending",
         from: &[Condition::Roles],
         because: "it drains the databases of all namespaces",
     },

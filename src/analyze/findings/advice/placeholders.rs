@@ -72,6 +72,11 @@ impl Surroundings<'_, '_> {
                 .filter(|ordinal| self.has_other_copy(ordinal))?
                 .name
                 .to_string(),
+            "uncopied" => self
+                .ordinal
+                .filter(|_| self.engine == "generic" || self.only_member().is_some())?
+                .name
+                .to_string(),
             "only" => self.only_member()?.name.to_string(),
             "former" => self.troubled()?.former_node()?.to_owned(),
             "later" => {

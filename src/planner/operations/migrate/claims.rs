@@ -124,8 +124,12 @@ fn check_copyable(situation: &Situation<'_>, volume: &MemberVolume<'_>) -> Vec<O
         );
     }
 
+    // Other conditions, such as `Unused`, are about no change of the volume.
     if let Some(condition) = claim.conditions.iter().find(|condition| {
-        condition.status == "True" && !matches!(claim.expansion(), Expansion::Infeasible(_))
+        let is_change = condition.kind.contains("Resiz") || condition.kind.starts_with("Modify");
+        is_change
+            && condition.status == "True"
+            && !matches!(claim.expansion(), Expansion::Infeasible(_))
     }) {
         objections
             .push(Rule::Resize.permanent(format!("pvc/{name} has condition {}", condition.kind)));

@@ -2,7 +2,7 @@
 //! are bound to the new volumes.
 
 use super::claims::why_exclusive;
-use super::rebuild::{is_redundant, source_claims};
+use super::rebuild::{is_redundant, source_claims, starts_afresh};
 use super::{
     MemberVolumes, Migrate, MoveSteps, START_TIMEOUT, Strategy, downtime_phase, evict,
     eviction_phase, health, may_stop, no_other_primary, reattach_notes, restart_notes,
@@ -10,7 +10,7 @@ use super::{
 };
 use crate::analyze::facts::Row;
 use crate::engine_api::FollowEmpty;
-use crate::model::{Node, NodeName, Objection, Rule};
+use crate::model::{Node, NodeName, Objection, Rule, Taint};
 use crate::phrase::{Text, bytes, kubectl, quantity, text};
 use crate::plan::{
     AppliedWhen, Check, Effect, MemberIs, NewVolume, ObjectRef, Outage, Pause, Phase,
@@ -58,8 +58,12 @@ pub(super) fn plan_copy(
     } else {
         (WhileDown::FinalPass, "last")
     };
-    let summary = outage_with(situation, pod, while_down)
-        .unwrap_or_else(|| format!("only {pod} goes down, for the {part} copy and its restart"));
+    let summary = if member.is_pending() {
+        format!("{pod} is down already, and starts after the copy")
+    } else {
+        outage_with(situation, pod, while_down)
+            .unwrap_or_else(|| format!("only {pod} goes down, for the {part} copy and its restart"))
+    };
 
     // A whole copy would exceed any default, and the plan announces it.
     let default = (!may_last && !relocation.is_offline).then_some(DEFAULT_MAX_DOWNTIME);
@@ -73,14 +77,35 @@ pub(super) fn plan_copy(
         notes: notes(situation, member, &relocation),
         confirmations: Vec::new(),
         max_downtime: limit,
-        cordons: !relocation.is_in_place(),
+        cordons: !relocation.is_in_place() && !member.is_pending(),
         work: work(situation, member, downtime, &relocation, request, limit),
     }
 }
 
-/// Refuses nodes with an architecture that the mover does not support.
-pub(super) fn objections(member: &MemberVolumes<'_>, target: &Node) -> Vec<Objection> {
+/// Refuses nodes on which the mover cannot run.
+pub(super) fn objections(
+    situation: &Situation<'_>,
+    member: &MemberVolumes<'_>,
+    target: &Node,
+) -> Vec<Objection> {
     let mut objections = Vec::new();
+    // The pod that reads the volumes may tolerate only what the member does.
+    let rules = &situation.workload.template.scheduling;
+    let evicts = |taint: &&Taint| taint.effect == "NoExecute" && !rules.tolerates(taint);
+    if let Some(taint) = member.node.taints.iter().find(evicts)
+        && member.is_pending()
+        && member.node.is_ready()
+    {
+        let (source, key) = (&member.node.meta.name, &taint.key);
+        let soften = kubectl("taint node {} {}:NoSchedule --overwrite", &[source, key])
+            .and(kubectl("taint node {} {}:NoExecute-", &[source, key]));
+        objections.push(
+            Rule::Node
+                .permanent(format!("node/{source} has the taint {key} (NoExecute)"))
+                .requirement("a pod must read the volumes there")
+                .fix(text!("let the taint only keep new pods away: {}", soften)),
+        );
+    }
     for (node, side) in [(member.node, "source"), (target, "target")] {
         let name = &node.meta.name;
         let architecture = node.meta.labels.get("kubernetes.io/arch");
@@ -154,7 +179,7 @@ pub(super) fn build_relocation(
         || (situation.engine.copies.follow_empty == FollowEmpty::Primary
             && situation.topology.has_manual_roles());
     let mut sources = Vec::new();
-    if resyncs {
+    if resyncs && !starts_afresh(situation, member) {
         sources.extend(
             source_claims(situation, &member.row.pod).map(|claim| ObjectRef::of(&claim.meta)),
         );
@@ -170,7 +195,10 @@ pub(super) fn build_relocation(
         bytes_per_second: request.copy.bytes_per_second,
         verify_all: request.copy.verify_all,
         empty,
-        is_offline: !empty && (request.strategy == Strategy::Offline || has_exclusive_volume),
+        is_offline: !empty
+            && (request.strategy == Strategy::Offline
+                || has_exclusive_volume
+                || member.is_pending()),
         is_unpinned: member.is_unpinned(),
         is_on_network: member.is_unpinned() && member.stays_on_network(),
         may_have_diverged: empty && !is_redundant(situation, &member.row.pod),
@@ -231,8 +259,18 @@ fn work(
 
     // Cordon only after the copy: a pod that restarts during the copy must be able to return to its
     // node.
-    let is_back = health::after_undo(situation, member, downtime);
-    let hold = rules.with(hold_steps(relocation, is_back));
+    let hold = if member.is_pending() {
+        // Its node needs no cordon, and an undo leaves it pending. The plan has none of the steps
+        // that a running server needs before it stops.
+        let is_pending = MemberIs::NotScheduled { terminating: None };
+        rules.with([Step {
+            requires: vec![Check::Member(pod.clone(), is_pending)],
+            ..hold::hold(pod, Vec::new())
+        }])
+    } else {
+        let is_back = health::after_undo(situation, member, downtime);
+        rules.with(hold_steps(relocation, is_back))
+    };
 
     // Kubernetes starts a replica once it has its new volumes. A primary needs the run until it
     // accepts writes.
@@ -530,6 +568,7 @@ fn notes(
     let exclusive = member
         .copied()
         .find_map(|volume| why_exclusive(situation, volume))
+        .filter(|_| !member.is_pending())
         .map(|why| text!("nothing is copied while {} runs: {why}", relocation.member));
     reattach_notes(situation, member)
         .into_iter()
@@ -557,7 +596,7 @@ fn temporary_replica_note(
         used.or(volume.claim.capacity_bytes) > Some(SMALL_VOLUME_BYTES)
     });
     let keeps_class = relocation.claims.iter().all(|claim| claim.new.is_none());
-    if !situation.is_alone() || !is_large || !keeps_class {
+    if member.is_pending() || !situation.is_alone() || !is_large || !keeps_class {
         return None;
     }
 

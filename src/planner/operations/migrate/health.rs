@@ -11,7 +11,11 @@ use crate::planner::parts::rejoined::has_rejoined;
 
 /// The checks that all members are ready, have caught up, and confirm commits again.
 pub(super) fn after_move(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Check> {
-    let mut checks = vec![Check::Set(SetHas::ReadyPods(situation.workload.replicas))];
+    let mut checks = Vec::new();
+    // Others may be waiting for the same node.
+    if !member.is_pending() {
+        checks.push(Check::Set(SetHas::ReadyPods(situation.workload.replicas)));
+    }
     checks.extend(rejoined_when(situation, member));
     checks.extend(commits::check_after_restart(situation, &member.row.pod));
     // The replicas of a primary are ready before they have found its new pod.

@@ -138,7 +138,7 @@ pub fn migrate(
     if let Destination::Node(target) = to
         && !is_rebuild
     {
-        objections.extend(copy::objections(&member, target));
+        objections.extend(copy::objections(situation, &member, target));
     }
 
     let mut accepted = request.overrides.accept(objections).map_err(refused)?;
@@ -240,7 +240,7 @@ fn stopped(
         stopped.is_primary |= no_other_primary(situation, member).is_some();
         stopped.is_primary &= !move_kind.is_demoted_first;
         // A server whose pod is not ready may still have data to save.
-        stopped.is_working = !move_kind.node_off;
+        stopped.is_working = !move_kind.node_off && !member.is_pending();
     }
     stopped
 }
@@ -380,7 +380,7 @@ fn evict(
 fn stays_cordoned_note(member: &MemberVolumes<'_>) -> Option<Text> {
     let source = &member.node.meta.name;
     let uncordon = kubectl("uncordon {}", &[&source]);
-    if member.stays {
+    if member.stays || (member.is_pending() && !member.node.unschedulable) {
         return None;
     }
     Some(text!("{source} stays cordoned until you run {}", uncordon))

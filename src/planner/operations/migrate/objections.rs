@@ -82,10 +82,11 @@ pub(super) fn objections(
         if !member.node.is_ready() {
             objections.push(target::source_not_ready(member));
         }
-        if !move_kind.is_rebuild {
-            objections.extend(check_ready(member));
+        // A pod without a node is deleted, not evicted.
+        if !member.is_pending() {
+            objections.extend(check_ready(member).filter(|_| !move_kind.is_rebuild));
+            objections.extend(check_pdbs(situation, member));
         }
-        objections.extend(check_pdbs(situation, member));
     } else if !member.is_absent {
         objections.extend(unreachable::objections(situation, member));
     }

@@ -28,9 +28,22 @@ use crate::planner::parts::fence::{move_to_volumes, set_fence};
 use crate::planner::parts::objections::{HAS_COPY, check_other_copies, node_off_confirmation};
 use crate::planner::parts::{clients, configuration, consumers, helper, rejoined};
 
+/// Whether a member has lost its disk, and no other one is known to have its data.
+pub(super) fn starts_afresh(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> bool {
+    let of_volumes = situation.pinned_node_of(&member.row.pod);
+    let is_lost = |node| !situation.node(&node).is_some_and(Node::is_ready);
+    (situation.engine.is_generic() || situation.is_alone())
+        && (member.is_absent || of_volumes.is_some_and(is_lost))
+}
+
 /// Reasons not to start a member with empty volumes.
 pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Objection> {
     let name = &member.row.pod;
+    if starts_afresh(situation, member) {
+        let reason = format!("the volume of {name} is out of reach, and nothing refills a new one");
+        let adopt = "if there is a copy, a snapshot or a restored backup, use `adopt` instead";
+        return vec![Rule::LostDisk.permanent(reason).fix(adopt)];
+    }
     let mut objections =
         Vec::from_iter(helper::plan_fill(situation, name, member.is_absent).objection);
     if objections
@@ -209,7 +222,12 @@ pub(super) fn plan_rebuild(
 ) -> MoveSteps {
     let relocation = &build_relocation(situation, member, target, request);
     let pod = &relocation.member;
-    let fill = helper::plan_fill(situation, pod, member.is_absent);
+    let is_afresh = starts_afresh(situation, member);
+    let fill = if is_afresh {
+        Rebuild::default()
+    } else {
+        helper::plan_fill(situation, pod, member.is_absent)
+    };
 
     let mut prepare = Vec::new();
     if situation.is_kept_down_by_pod(pod) {
@@ -235,7 +253,7 @@ pub(super) fn plan_rebuild(
     prepare.extend(fill.clone.iter().flat_map(in_helper_pod));
 
     let mut work = if member.is_absent {
-        replace_absent(situation, relocation, &fill)
+        replace_absent(situation, member, relocation, &fill)
     } else {
         replace_running(
             situation,
@@ -248,7 +266,9 @@ pub(super) fn plan_rebuild(
         )
     };
     work.while_serving = vec![work.rules.with(prepare)];
-    work.afterwards = vec![Phase::of(resync_steps(situation, relocation, &fill))];
+    work.afterwards = vec![Phase::of(resync_steps(
+        situation, relocation, &fill, is_afresh,
+    ))];
 
     // For a fenced member, the user has confirmed during the failover that its node is off.
     let silent = situation
@@ -268,12 +288,20 @@ pub(super) fn plan_rebuild(
     let neighbours = to
         .iter()
         .flat_map(|node| neighbour_notes(situation, member, node.as_str()));
-    let notes = notes(situation, member, relocation, &fill)
-        .into_iter()
-        .chain(neighbours)
-        .collect();
+    let (summary, notes) = if is_afresh {
+        (
+            format!("{pod} is down: it starts EMPTY, and serves clients"),
+            Vec::new(),
+        )
+    } else {
+        (
+            summary(member, to.as_ref(), fill.clone.is_some()),
+            notes(situation, member, relocation, &fill),
+        )
+    };
+    let notes = notes.into_iter().chain(neighbours).collect();
     MoveSteps {
-        summary: summary(member, to.as_ref(), fill.clone.is_some()),
+        summary,
         to,
         retained_notes: vec![retained_note(situation, relocation, member.is_absent)],
         notes,
@@ -325,7 +353,12 @@ fn replace_running(
 
     let reserve = reserve_step(situation, relocation, MemberIs::HeldDown);
 
-    let mut swap = swap_step(situation, relocation, undo_by(Stage::SwapBack, relocation));
+    let mut swap = swap_step(
+        situation,
+        member,
+        relocation,
+        undo_by(Stage::SwapBack, relocation),
+    );
     swap.timeout = super::START_TIMEOUT;
 
     // The pause ends with the swap: readiness may need the resync, which may take hours.
@@ -388,7 +421,12 @@ fn start(relocation: &Relocation, fill: &Rebuild, rules: Phase) -> Start {
 
 /// Swaps the volumes of a member that is down already. The fence keeps it from starting on the old
 /// ones, whatever becomes of its node.
-fn replace_absent(situation: &Situation<'_>, relocation: &Relocation, fill: &Rebuild) -> Work {
+fn replace_absent(
+    situation: &Situation<'_>,
+    member: &MemberVolumes<'_>,
+    relocation: &Relocation,
+    fill: &Rebuild,
+) -> Work {
     let pod = &relocation.member;
     let volumes = situation.bound_volumes(&relocation.member);
     let mut stop = Vec::new();
@@ -427,6 +465,7 @@ fn replace_absent(situation: &Situation<'_>, relocation: &Relocation, fill: &Reb
     };
     let mut swap = swap_step(
         situation,
+        member,
         relocation,
         Undo::PointOfNoReturn {
             by: Box::new(by),
@@ -456,7 +495,7 @@ fn replace_absent(situation: &Situation<'_>, relocation: &Relocation, fill: &Reb
         ..rules.with([swap])
     };
     Work {
-        may_stop: vec![has_other_copy(situation, pod)],
+        may_stop: Vec::from_iter(has_other_copy(situation, member)),
         stop: vec![rules.with(stop)],
         while_down: vec![rules.with([reserve]), swap],
         start: Some(start(relocation, fill, Phase::default())),
@@ -466,7 +505,12 @@ fn replace_absent(situation: &Situation<'_>, relocation: &Relocation, fill: &Reb
 }
 
 /// The steps once the member has its new volumes.
-fn resync_steps(situation: &Situation<'_>, relocation: &Relocation, fill: &Rebuild) -> Vec<Step> {
+fn resync_steps(
+    situation: &Situation<'_>,
+    relocation: &Relocation,
+    fill: &Rebuild,
+    is_afresh: bool,
+) -> Vec<Step> {
     let running = runs_on_new_volumes(relocation);
     let started: Vec<Check> = [running]
         .into_iter()
@@ -483,13 +527,15 @@ fn resync_steps(situation: &Situation<'_>, relocation: &Relocation, fill: &Rebui
         fill,
     ));
     let mut steps = helper::once(started.clone(), steps);
-    let description = format!("wait for {} to be in sync", relocation.member);
-    let in_sync = fill
-        .resynced_when
-        .clone()
-        .unwrap_or_else(|| Check::Member(relocation.member.clone(), MemberIs::Rejoined));
-    let ensures = started.into_iter().chain([in_sync]).collect();
-    steps.push(Step::wait(description, ensures, Rebuild::TIMEOUT));
+    if !is_afresh {
+        let description = format!("wait for {} to be in sync", relocation.member);
+        let in_sync = fill
+            .resynced_when
+            .clone()
+            .unwrap_or_else(|| Check::Member(relocation.member.clone(), MemberIs::Rejoined));
+        let ensures = started.into_iter().chain([in_sync]).collect();
+        steps.push(Step::wait(description, ensures, Rebuild::TIMEOUT));
+    }
 
     // The PVCs of the sources are checked only now: if a source has lost its data, the old volume
     // is safest while no member runs on it.
@@ -521,11 +567,15 @@ fn runs_on_new_volumes(relocation: &Relocation) -> Check {
     )
 }
 
-fn has_other_copy(situation: &Situation<'_>, pod: &PodName) -> Check {
-    if situation.topology.is_peer_cluster() {
-        Check::Safe(SafeTo::Empty(pod.clone()))
+/// `None` if the user has accepted that there is none.
+fn has_other_copy(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Option<Check> {
+    let pod = member.row.pod.clone();
+    if starts_afresh(situation, member) {
+        None
+    } else if situation.topology.is_peer_cluster() {
+        Some(Check::Safe(SafeTo::Empty(pod)))
     } else {
-        Check::Roles(RolesHave::PrimaryOtherThan(pod.clone()))
+        Some(Check::Roles(RolesHave::PrimaryOtherThan(pod)))
     }
 }
 
@@ -556,7 +606,12 @@ fn reserve_step(situation: &Situation<'_>, relocation: &Relocation, stopped: Mem
 }
 
 /// Binds the PVCs to the new volumes.
-fn swap_step(situation: &Situation<'_>, relocation: &Relocation, undo: Undo) -> Step {
+fn swap_step(
+    situation: &Situation<'_>,
+    member: &MemberVolumes<'_>,
+    relocation: &Relocation,
+    undo: Undo,
+) -> Step {
     // Only a member that was running can return to its old volumes.
     let returnable = if relocation.is_absent {
         &[]
@@ -566,12 +621,12 @@ fn swap_step(situation: &Situation<'_>, relocation: &Relocation, undo: Undo) -> 
     let kept = returnable
         .iter()
         .map(|relocated| Check::Volume(relocated.volume.clone(), VolumeIs::Kept));
-    let others = [
-        has_other_copy(situation, &relocation.member),
-        Check::Set(SetHas::Replicas(situation.workload.replicas)),
-    ];
+    let replicas = Check::Set(SetHas::Replicas(situation.workload.replicas));
     Step {
-        requires: kept.chain(others).collect(),
+        requires: kept
+            .chain(has_other_copy(situation, member))
+            .chain([replicas])
+            .collect(),
         ..stage_step(Stage::Swap, relocation, undo, Rebuild::TIMEOUT)
     }
 }

@@ -188,6 +188,6 @@ pub(super) fn source_not_ready(member: &MemberVolumes<'_>) -> Objection {
         .transient(format!("node/{name} is NotReady{pinned_note}"))
         .requirement(rule)
         .fix(format!(
-            "bring {name} back, or use `rebuild` if the member can resync from the others"
+            "bring {name} back; if its disk is lost, `rebuild` gives the member a new volume"
         ))
 }

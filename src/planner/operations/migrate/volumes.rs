@@ -87,7 +87,7 @@ impl<'a> MemberVolumes<'a> {
             member.is_absent = is_absent;
             let is_target = match &request.to {
                 Some(to) => *to == node.name(),
-                None => can_stay || !is_rebuild,
+                None => can_stay,
             };
             member.stays = is_absent || (request.may_stay && is_target);
             for volume in &mut member.volumes {
@@ -171,7 +171,15 @@ impl<'a> MemberVolumes<'a> {
 
     /// Finds a member with its node. The volumes that are pinned to that node are replaced.
     pub(super) fn of(situation: &'a Situation<'a>, member: &PodName) -> Result<Self, Objection> {
-        Self::on_node(situation, member, situation.node_of(member))
+        let of_volumes = situation.pinned_node_of(member);
+        let node = situation.node_of(member).or(of_volumes.as_ref());
+        Self::on_node(situation, member, node)
+    }
+
+    /// Whether its pod is not scheduled, as after `kubectl drain`. `node` is then that of its
+    /// volumes, or its target.
+    pub(super) fn is_pending(&self) -> bool {
+        self.row.node.is_none() && !self.is_absent
     }
 
     fn on_node(
@@ -205,14 +213,17 @@ impl<'a> MemberVolumes<'a> {
         let not_running = |reason: String| {
             Rule::NotReady
                 .transient(reason)
-                .requirement("only running members can be migrated")
+                .requirement("a member needs a pod, and a node or a local volume")
         };
         let Some(row) = row else {
             return Err(not_running(format!(
                 "{member} is not in the range of the StatefulSet"
             )));
         };
-        let Some((pod, node)) = pod.zip(current_node) else {
+        let Some(pod) = pod else {
+            return Err(not_running(format!("{member} has no pod")));
+        };
+        let Some(node) = current_node else {
             return Err(not_running(format!("{member} is not scheduled on a node")));
         };
 

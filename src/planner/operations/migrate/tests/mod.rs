@@ -1,10 +1,12 @@
 //! Reasons to refuse a migration, each as one change to a healthy cluster, and the plan.
 
 mod maintenance;
+mod neighbours;
 mod out_of_service;
 mod reattach;
 mod reattached;
 mod rebuild;
+mod stopped;
 
 use super::{Cleanup, Migrate, cleanup, migrate};
 use crate::analyze::tests::build::{Change, GIB, TestCluster, mk_node, mk_pdb, mk_pod, mk_volume};
