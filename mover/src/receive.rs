@@ -63,7 +63,7 @@ pub(super) fn receive(request: &ReceiveRequest, events: &EventWriter) -> Result<
         port,
     });
     let state = Arc::new(ServerState {
-        session: Session::new(root, request.take_ownership),
+        session: Session::new(root, request.take_ownership, request.keeps_root),
         config,
         has_control: AtomicBool::new(false),
         sender: request.sender,

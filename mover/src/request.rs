@@ -90,6 +90,9 @@ pub struct ReceiveRequest {
     /// Which entries may get another owner or group than on the source.
     #[serde(default)]
     pub take_ownership: TakeOwnership,
+    /// Whether the root of the target may keep an owner that this process cannot change.
+    #[serde(default)]
+    pub keeps_root: bool,
 }
 
 /// The request for the sender. A verification takes the same request and reads only the index.

@@ -13,6 +13,7 @@ use super::fault::Fault;
 use super::frame::{BATCH_BYTES, ExistingFile, Frame, Purpose};
 use super::free_space;
 use super::listing::Listing;
+use super::metadata::is_foreign_root;
 use super::owners::{check_owners, take_ownership};
 use super::reconcile::reconcile;
 use super::request::TakeOwnership;
@@ -28,6 +29,7 @@ const EXISTING_FILES_PER_FRAME: usize = BATCH_BYTES / 24;
 pub(super) struct Session {
     pub(super) root: Root,
     ownership: TakeOwnership,
+    keeps_root: bool,
     listing: OnceLock<Listing>,
     /// Files written since the last sync.
     pub(super) touched: Mutex<HashSet<u32>>,
@@ -38,10 +40,11 @@ pub(super) struct Session {
 
 impl Session {
     /// Starts a session for a volume.
-    pub(super) fn new(root: Root, ownership: TakeOwnership) -> Self {
+    pub(super) fn new(root: Root, ownership: TakeOwnership, keeps_root: bool) -> Self {
         Self {
             root,
             ownership,
+            keeps_root,
             listing: OnceLock::new(),
             touched: Mutex::default(),
             written: AtomicU64::new(0),
@@ -125,6 +128,13 @@ impl Session {
             }
         }
         take_ownership(&mut entries, self.ownership)?;
+        if self.keeps_root
+            && let Some(root) = entries.first_mut()
+            && let Some(existing) = walk(&self.root, OnVanished::Fault)?.into_iter().next()
+            && is_foreign_root(&existing.entry)
+        {
+            root.metadata = existing.entry.metadata;
+        }
         let listing = Listing::accept(entries)?;
         self.listing
             .set(listing)

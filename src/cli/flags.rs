@@ -274,8 +274,8 @@ pub(super) struct CopyFlags {
     /// period plus 1m]
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     evict_timeout: Option<Duration>,
-    /// Image of the pods that copy the volumes: needs sh, head, wc, chmod and mv [default: the
-    /// image of the member]
+    /// Image of the pods that copy the volumes: needs sh, head, wc, chmod and mv [default: one
+    /// of the member, or else a pinned busybox]
     #[arg(long, value_name = "IMAGE")]
     helper_image: Option<String>,
     /// Limit the bandwidth of the copy, in bytes per second, for example 50MiB [default: no limit]
@@ -316,9 +316,9 @@ enum Verify {
 /// The flags that select a `volumeClaimTemplate`.
 #[derive(Debug, clap::Args)]
 pub(super) struct TemplateFlags {
-    /// Name of the volumeClaimTemplate [default: the only one]
-    #[arg(long, value_name = "NAME")]
-    pvc: Option<String>,
+    /// Names of the volumeClaimTemplates, with commas [default: the only one; all for a class]
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
+    pvc: Vec<String>,
     /// Keep the volumeClaimTemplate, so that the StatefulSet is not recreated
     #[arg(long)]
     only_pvcs: bool,
@@ -327,7 +327,7 @@ pub(super) struct TemplateFlags {
 impl TemplateFlags {
     pub(super) fn volumes(&self, bytes: Option<u64>, class: Option<String>) -> NewVolumes {
         NewVolumes {
-            template: self.pvc.clone(),
+            templates: self.pvc.clone(),
             keeps_template: self.only_pvcs,
             bytes,
             class,
@@ -365,7 +365,7 @@ pub(super) struct NamespaceFlags {
         value_parser = parse_namespace
     )]
     namespace: Option<String>,
-    /// Select all namespaces (`status`, `report` and `drain` only)
+    /// Select all namespaces (`status`, `report`, `drain` and `cleanup` only)
     #[arg(long, short = 'A', global = true)]
     all_namespaces: bool,
     /// Keep journals and locks in this namespace, which the owners of the StatefulSets cannot

@@ -15,6 +15,7 @@ mod pending;
 mod proxy;
 mod retry;
 mod revisions;
+mod standalone;
 mod stopwatch;
 mod stored;
 mod usage;

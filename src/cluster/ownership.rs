@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use super::{Api, Cluster, ClusterError, MANAGER, Pv, Pvc, RequestMode, Stored, elements};
 use crate::model::{
     Namespace, OUT_OF_SERVICE_TAINT, RELOCATION_TAINT, SchedulingRules, Taint, Toleration, Uid,
-    original_claim, parse_ordinal, relocation_taint_value,
+    WorkloadName, original_claim, parse_ordinal, relocation_taint_value,
 };
 use crate::phrase::text;
 
@@ -316,8 +316,8 @@ impl<'a> Ownership<'a> {
         let pods = self.read_pods().await?;
         match reserving_taint(&node, &pods) {
             Some(key) => Err(ClusterError::Blocked(text!(
-                "node/{name} has the taint {key}, which no current pod of statefulset/{} tolerates",
-                self.name
+                "node/{name} has the taint {key}, which no current pod of {} tolerates",
+                WorkloadName::from(self.name).with_kind()
             ))),
             None => Ok(()),
         }
@@ -392,8 +392,7 @@ impl<'a> Ownership<'a> {
     }
 
     async fn read_sets(&self) -> Result<Vec<Stored<StatefulSet>>, ClusterError> {
-        let api = self.cluster.namespaced::<StatefulSet>(self.namespace);
-        let mut sets = api.list().await?;
+        let mut sets = self.cluster.sets_beside(self.namespace, self.name).await?;
         sets.retain(|set| self.sets.iter().any(|uid| uid.as_str() == set.uid()));
         Ok(sets)
     }

@@ -16,7 +16,7 @@ use serde_json::Value;
 
 use crate::model::{
     DEFAULT_CONTAINER, Namespace, OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT,
-    OUT_OF_SERVICE_VALUE, Uid, is_terminal_phase,
+    OUT_OF_SERVICE_VALUE, STANDALONE_OWNER, Uid, is_terminal_phase,
 };
 use crate::phrase::{Quote, name_or_quote};
 use crate::wire::parse_bytes;
@@ -108,7 +108,10 @@ impl<K: Metadata<Ty = ObjectMeta>> Stored<K> {
     }
 
     pub(crate) fn is_owned_by(&self, uid: &Uid) -> bool {
+        // Anybody can write the annotation, so it counts only for a uid that no object has.
+        let is_standalone = uid.as_str().starts_with("pvc-");
         self.owners().iter().any(|owner| owner.uid == uid.as_str())
+            || (is_standalone && self.annotation(STANDALONE_OWNER) == Some(uid.as_str()))
     }
 }
 

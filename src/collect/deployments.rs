@@ -34,7 +34,7 @@ pub async fn read_deployments(
     collected.merge_or_record_gap(Resource::Deployments, found)
 }
 
-/// Reads the Deployments of a snapshot that has the PVCs, and describes the databases among them
+/// Adds the Deployments to a snapshot that has the PVCs, and describes the databases among them
 /// that run on a node.
 ///
 /// # Errors
@@ -42,15 +42,16 @@ pub async fn read_deployments(
 pub async fn read_deployed_on(
     cluster: &Cluster,
     scope: &Scope,
-    snapshot: Snapshot,
+    snapshot: &mut Snapshot,
     node: &NodeName,
 ) -> Result<Vec<Text>, ClusterError> {
     let mut collected = Collected {
-        snapshot,
+        snapshot: std::mem::take(snapshot),
         ..Collected::default()
     };
     read_deployments(cluster, scope, Keep::Nothing, &mut collected).await?;
-    let databases = deployed_databases(&collected.snapshot);
+    *snapshot = collected.snapshot;
+    let databases = deployed_databases(snapshot);
     if databases.is_empty() {
         return Ok(Vec::new());
     }

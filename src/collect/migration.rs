@@ -25,7 +25,8 @@ pub(super) async fn read_attachments(
     collected.merge_or_record_gap(Resource::CsiNodes, nodes)
 }
 
-/// Reads the pods without a StatefulSet that decide where a member of their namespace may run.
+/// Reads the pods without a StatefulSet that decide where a member of their namespace may run, or
+/// use the PVC of a stopped one.
 pub(super) async fn read_neighbours(
     cluster: &Cluster,
     collected: &mut Collected,
@@ -45,13 +46,20 @@ pub(super) async fn read_neighbours(
                 workloads, pods, ..
             } = &collected.snapshot;
             found.snapshot.pods.retain(|pod| {
-                workloads.iter().any(|set| affects_placement(pod, set))
+                let matters = |set| affects_placement(pod, set) || uses_stopped_claim(pod, set);
+                workloads.iter().any(matters)
                     && pods.iter().all(|known| known.meta.uid != pod.meta.uid)
             });
         }
         collected.merge_or_record_gap(Resource::Pods, found)?;
     }
     Ok(())
+}
+
+fn uses_stopped_claim(pod: &Pod, set: &Workload) -> bool {
+    let claims = pod.claims.iter();
+    let mut members = claims.filter_map(|(_, claim)| set.member_of_claim(claim.as_str()));
+    members.any(|(member, _)| !set.has_member(member.as_str()))
 }
 
 fn affects_placement(pod: &Pod, set: &Workload) -> bool {

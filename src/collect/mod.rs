@@ -15,6 +15,7 @@ mod probes;
 mod recipients;
 mod shared_passwords;
 mod surveys;
+mod unused;
 
 use std::collections::{BTreeSet, HashSet};
 use std::time::Duration;
@@ -50,6 +51,7 @@ pub use permissions::review_volume_access;
 pub(crate) use probes::SHORT_PROBE_TIMEOUT;
 pub(crate) use recipients::read_recipients;
 pub use surveys::survey_members;
+pub use unused::read_claims_in_use;
 
 /// The label of all pods of StatefulSets, and of few others: it lets the server filter them.
 const POD_LABEL: &str = "statefulset.kubernetes.io/pod-name";
@@ -175,6 +177,9 @@ pub async fn read_cluster(
             .snapshot
             .select(|set| matching.contains(&set.meta.uid));
     }
+    if request.names.iter().any(WorkloadName::is_standalone) {
+        read_deployments(cluster, &request.scope, keep, &mut collected).await?;
+    }
     if lacks_requested_sets(&collected.snapshot, request) {
         if !request.names.is_empty() {
             read_deployments(cluster, &request.scope, keep, &mut collected).await?;
@@ -259,9 +264,33 @@ pub(crate) async fn find_statefulset(
     workload: &WorkloadRef,
 ) -> Result<Option<Workload>, ClusterError> {
     let scope = Scope::One(workload.namespace.clone());
-    let mut found =
-        read_named::<wire::StatefulSet>(cluster, &scope, workload.name.as_str()).await?;
-    Ok(found.workloads.pop())
+    let named = format!("metadata.name={}", workload.name.as_str());
+    let filter = Filter {
+        labels: None,
+        fields: Some(&named),
+    };
+    let names = std::slice::from_ref(&workload.name);
+    let mut found = Box::pin(read_sets(cluster, &scope, names, filter, Keep::Nothing)).await?;
+    Ok(found.snapshot.workloads.pop())
+}
+
+/// Lists StatefulSets. If the only name stands for a PVC, the list has only that one.
+async fn read_sets(
+    cluster: &Cluster,
+    scope: &Scope,
+    names: &[WorkloadName],
+    filter: Filter<'_>,
+    keep: Keep,
+) -> Result<Collected, ClusterError> {
+    if let (Scope::One(namespace), [name]) = (scope, names)
+        && let Some(set) = Box::pin(cluster.standalone_set(namespace, name.as_str())).await?
+    {
+        let mut collected = Collected::default();
+        // An error is a gap in the snapshot.
+        let _ = wire::read_json::<wire::StatefulSet>(set.json().clone(), &mut collected.snapshot);
+        return Ok(collected);
+    }
+    read::<wire::StatefulSet>(cluster, scope, filter, keep).await
 }
 
 /// Adds the node and the PVs of one pod to a snapshot that has its PVCs. A cluster may have
@@ -355,7 +384,7 @@ async fn read_objects(
     };
     let all = Filter::default();
     let lists = tokio::join!(
-        read::<wire::StatefulSet>(cluster, scope, all, keep),
+        read_sets(cluster, scope, &request.names, all, keep),
         read::<wire::Pod>(cluster, scope, pods, keep),
         read::<wire::Claim>(cluster, scope, all, keep),
         read::<wire::Volume>(cluster, scope, all, keep),

@@ -9,8 +9,8 @@ use itertools::Itertools;
 
 use super::members::probe_databases;
 use super::{
-    Collected, Keep, POD_LABEL, ReadRequest, group_all, read, read_nodes, require_all_sets,
-    require_examinable,
+    Collected, Keep, POD_LABEL, ReadRequest, group_all, read, read_nodes, read_sets,
+    require_all_sets, require_examinable,
 };
 use crate::cluster::{Cluster, ClusterError, Filter, Scope};
 use crate::model::{HELPER_LABEL, NodeName, Pod, Resource, Snapshot};
@@ -132,7 +132,7 @@ async fn read_sets_and_pods(
     earlier: Option<&Snapshot>,
 ) -> Result<Snapshot, ClusterError> {
     let only_name = request.names.iter().exactly_one().ok();
-    let fields = only_name.map(|name| format!("metadata.name={name}"));
+    let fields = only_name.map(|name| format!("metadata.name={}", name.as_str()));
     let by_name = Filter {
         labels: None,
         fields: fields.as_deref(),
@@ -148,7 +148,13 @@ async fn read_sets_and_pods(
 
     let expected = earlier.and_then(selector);
     let (sets, mut pods) = tokio::try_join!(
-        list::<wire::StatefulSet>(cluster, &request.scope, by_name, true),
+        Box::pin(read_sets(
+            cluster,
+            &request.scope,
+            &request.names,
+            by_name,
+            Keep::Nothing
+        )),
         read_pods(expected.as_deref())
     )?;
     let mut snapshot = sets.snapshot;

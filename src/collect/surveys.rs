@@ -12,7 +12,7 @@ use crate::analyze::facts::places::own_containers;
 use crate::cluster::Cluster;
 use crate::engine_api::survey;
 use crate::engines;
-use crate::model::{ContainerSpec, Pod, Snapshot, Survey, Workload};
+use crate::model::{ContainerSpec, Obstacle, Pod, Snapshot, Survey, Workload};
 
 /// Adds a [`Survey`] of each member. What cannot be read is missing in it.
 pub async fn survey_members(cluster: &Cluster, request: &ReadRequest, snapshot: &mut Snapshot) {
@@ -47,11 +47,18 @@ pub async fn survey_members(cluster: &Cluster, request: &ReadRequest, snapshot: 
     for round in rounds {
         let answers = Box::pin(send_probes(cluster, &once, round.clone())).await;
         for query in round {
-            if let Some(output) = answers.probes.iter().find(|one| query.has_output(one))
-                && let Some(mounts) = survey::parse(&output.answer)
-                && let Some(survey) = surveys.get_mut(&query.pod.meta.uid)
-            {
-                survey.mounts.insert(query.probe.container, mounts);
+            let output = answers.probes.iter().find(|one| query.has_output(one));
+            let (Some(output), Some(survey)) = (output, surveys.get_mut(&query.pod.meta.uid))
+            else {
+                continue;
+            };
+            let container = query.probe.container;
+            let obstacle = output.obstacle.clone();
+            let obstacle = obstacle.or_else(|| Obstacle::of(&output.answer, &container));
+            if let Some(mounts) = survey::parse(&output.answer) {
+                survey.mounts.insert(container, mounts);
+            } else if matches!(obstacle, Some(Obstacle::NoProgram { .. })) {
+                survey.without_shell.push(container);
             }
         }
     }

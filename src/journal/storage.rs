@@ -22,6 +22,12 @@ impl Storage {
             name,
             uid,
         } = workload;
+        let owners = if name.is_standalone() {
+            json!([])
+        } else {
+            json!([{"apiVersion": "apps/v1", "kind": "StatefulSet", "name": name, "uid": uid}])
+        };
+        let name = name.as_str();
         match other.filter(|other| *other != namespace) {
             // Kubernetes deletes an object whose owner is in another namespace.
             // <https://kubernetes.io/docs/concepts/overview/working-with-objects/owners-dependents/>
@@ -33,12 +39,7 @@ impl Storage {
             None => Self {
                 namespace: namespace.clone(),
                 name: format!("kubectl-stateful.{name}"),
-                owners: json!([{
-                    "apiVersion": "apps/v1",
-                    "kind": "StatefulSet",
-                    "name": name,
-                    "uid": uid,
-                }]),
+                owners,
             },
         }
     }

@@ -14,7 +14,7 @@ use super::{
     disk, read_run, to_json_line,
 };
 use crate::cluster::{Cluster, ClusterError, Stored};
-use crate::model::{Namespace, PodName, Uid, is_name};
+use crate::model::{Namespace, PodName, Uid, is_name, standalone_claim};
 use crate::plan::{
     Goal, JournalEntry, JournalEvent, NewerFormat, Outcome, Progress, Run, RunId, RunStatus,
     Unreadable, WorkloadRef,
@@ -440,6 +440,31 @@ pub async fn unfinished_recreations(
         runs_of_predecessors(&configmaps, &absent, &Storage::of(&absent, other)).pop()
     });
     Ok(deleted.map(|stored| stored.workload).collect())
+}
+
+/// Finds the PVCs of a namespace that have runs of their own, in the cluster.
+///
+/// # Errors
+/// If the journals cannot be listed.
+pub async fn standalone_sets(
+    cluster: &Cluster,
+    namespace: &Namespace,
+    other: Option<&Namespace>,
+) -> Result<Vec<WorkloadRef>, ClusterError> {
+    let api = cluster.namespaced::<ConfigMap>(other.unwrap_or(namespace));
+    let configmaps = api.list_labelled(MANAGED_BY, MANAGER).await?;
+    let mut found = Vec::new();
+    for configmap in configmaps.iter().filter(|one| one.name().contains(".pvc.")) {
+        if let Ok(run) = Run::read(configmap.value("plan"), "")
+            && let Some(claim) = standalone_claim(run.plan.workload.name.as_str())
+        {
+            let set = WorkloadRef::of_claim(namespace, claim);
+            if !found.contains(&set) {
+                found.push(set);
+            }
+        }
+    }
+    Ok(found)
 }
 
 /// Reads the `ConfigMap` of a run; `None` if it has another name.

@@ -34,6 +34,7 @@ mod scheduling;
 mod script;
 mod snapshot;
 mod source;
+mod standalone;
 mod storage;
 mod subject;
 mod template_edit;
@@ -75,9 +76,9 @@ pub use places::{
     DataPlace, Files, FilesKind, PlaceContent, PlaceKind, SCRATCH_ANNOTATION, Survey,
 };
 pub use pod::{
-    ContainerLog, ContainerState, DEFAULT_CONTAINER, End, FENCE_FINALIZER, HELPER_LABEL,
-    HOLD_FINALIZER, Phase, Pod, REVISION_LABEL, helper_pod_name, is_at, is_terminal_phase,
-    writer_pod_name,
+    ContainerLog, ContainerState, DEFAULT_CONTAINER, DEFAULT_HELPER_IMAGE, End, FENCE_FINALIZER,
+    HELPER_LABEL, HOLD_FINALIZER, Phase, Pod, REVISION_LABEL, helper_pod_name, is_at,
+    is_terminal_phase, writer_pod_name,
 };
 pub(crate) use quantity::{is_same_quantity, parse_quantity};
 pub use recipient::{Recipient, RecipientKind, RecipientTable};
@@ -95,6 +96,7 @@ pub use scheduling::{
 pub use script::{Outcome, Script};
 pub use snapshot::{Answer, Gap, POOLER_PROBE, Probe, ProbeOutput, Resource, Snapshot};
 pub use source::VolumeSource;
+pub use standalone::{STANDALONE_OWNER, standalone_claim, standalone_uid};
 pub use storage::{
     Claim, ClaimReference, DATA_SINCE_ANNOTATION, Expansion, FENCE_LABEL, KEEPER_LABEL, NodeTerm,
     POSITION_ANNOTATION, PROVISIONED_BY, PVC_PROTECTION, RENAMED_FROM_ANNOTATION,

@@ -50,12 +50,6 @@ macro_rules! names {
             }
         }
 
-        impl fmt::Display for $name {
-            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.pad(&self.0)
-            }
-        }
-
         impl AsRef<str> for $name {
             fn as_ref(&self) -> &str {
                 &self.0
@@ -94,3 +88,23 @@ names! {
     /// The uid of an object. Names can be reused, uids cannot.
     Uid;
 }
+
+macro_rules! shown_as_they_are {
+    ($($name:ident),*) => {$(
+        impl fmt::Display for $name {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.pad(&self.0)
+            }
+        }
+    )*};
+}
+
+// The names of a StatefulSet and of a pod may stand for a PVC: see `standalone`.
+shown_as_they_are!(
+    Namespace,
+    ClaimName,
+    VolumeName,
+    NodeName,
+    ContainerName,
+    Uid
+);

@@ -18,6 +18,8 @@ pub struct Survey {
     pub mounts: BTreeMap<ContainerName, BTreeMap<String, Files>>,
     /// The kubelet's view, by the name of the volume.
     pub volumes: BTreeMap<String, Files>,
+    /// The containers that were seen to have no shell.
+    pub without_shell: Vec<ContainerName>,
 }
 
 /// The files in one place, without those that are temporary by their names.

@@ -29,9 +29,15 @@ pub fn is_terminal_phase(phase: &str) -> bool {
     matches!(phase, "Succeeded" | "Failed")
 }
 
+/// The image of helper pods if no image of the member has a shell. Docker Hub has it for amd64 and
+/// arm64.
+pub const DEFAULT_HELPER_IMAGE: &str =
+    "busybox:1.37.0@sha256:a7dbc319b1438115a207e11930dc4bb3e643dcb3ec0bdd694bb36cd8fad289ec";
+
 /// The name of the helper pod on the volumes of a member.
 pub fn helper_pod_name(member: &PodName) -> String {
-    format!("kubectl-stateful-{member}")
+    // The name of a pod is also its host name.
+    format!("kubectl-stateful-{}", member.as_str().replace('.', "-"))
 }
 
 /// The name of the pod that writes the new volumes of a member, or is its placeholder.

@@ -1,16 +1,17 @@
 //! All data that was read at one moment, from a cluster or from a file.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use itertools::Itertools;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Attachment, Autoscaler, Claim, ContainerLog, ContainerName, CsiNode, Deployment, Endpoint,
-    Event, Heartbeat, Known, LastChange, Meta, Namespace, NetworkPolicy, Node, Obstacle, Oversized,
-    Pdb, Pod, PodName, Service, StorageClass, StrandedPod, Survey, Uid, UnfinishedRun, Volume,
-    VolumeUsage, Workload,
+    Attachment, Autoscaler, Claim, ClaimName, ContainerLog, ContainerName, CsiNode, Deployment,
+    Endpoint, Event, Heartbeat, Known, LastChange, Meta, Namespace, NetworkPolicy, Node, Obstacle,
+    Oversized, Pdb, Pod, PodName, Service, StorageClass, StrandedPod, Survey, Uid, UnfinishedRun,
+    Volume, VolumeUsage, Workload,
 };
 
 /// All data that was read at one moment.
@@ -26,6 +27,9 @@ pub struct Snapshot {
     pub skipped: Vec<Oversized>,
     /// The Deployments with a PVC; `None` if Deployments were not read.
     pub deployments: Option<Vec<Deployment>>,
+    /// The PVCs of other pods, of Jobs and of CronJobs; `None` unless they were searched for unused
+    /// volumes.
+    pub claims_in_use: Option<Known<BTreeSet<(Namespace, ClaimName)>>>,
     /// Pods. A file may also have pods that do not belong to a StatefulSet.
     pub pods: Vec<Pod>,
     /// PersistentVolumeClaims.
@@ -97,6 +101,15 @@ impl Snapshot {
             }
         }
         claims
+    }
+
+    /// The members out of range that still have a PVC.
+    pub fn stopped_members(&self, set: &Workload) -> Vec<PodName> {
+        let claims = self.claims.iter();
+        let near = claims.filter(|claim| claim.meta.namespace == set.meta.namespace);
+        let members = near.filter_map(|claim| Some(set.member_of_claim(&claim.meta.name)?.0));
+        let stopped = members.filter(|member| !set.has_member(member.as_str()));
+        stopped.sorted().dedup().collect()
     }
 
     /// The PVCs of a member that have a PV, each with that PV.
@@ -308,9 +321,8 @@ impl Snapshot {
                 is_claim(&claim.meta.namespace, &claim.meta.name)
             }),
             volumes: copy(&self.volumes, |pv| {
-                pv.claim
-                    .iter()
-                    .any(|pvc| is_claim(&pvc.namespace, pvc.name.as_str()))
+                let mut claims = pv.claim.iter();
+                pv.was_unbound() || claims.any(|pvc| is_claim(&pvc.namespace, pvc.name.as_str()))
             }),
             classes: self.classes.clone(),
             nodes: self.nodes.clone(),
@@ -387,6 +399,7 @@ impl Snapshot {
             workloads,
             skipped,
             deployments,
+            claims_in_use,
             pods,
             claims,
             volumes,
@@ -419,6 +432,7 @@ impl Snapshot {
         if let Some(deployments) = deployments {
             self.deployments.get_or_insert_default().extend(deployments);
         }
+        self.claims_in_use = self.claims_in_use.take().or(claims_in_use);
         self.pods.extend(pods);
         self.claims.extend(claims);
         self.volumes.extend(volumes);

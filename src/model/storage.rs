@@ -191,7 +191,7 @@ const LABEL_LENGTH: usize = 63;
 
 /// The label value of a member: `NAMESPACE.POD`, or a hash of it if that is too long.
 pub fn retained_for(namespace: &Namespace, pod: &PodName) -> String {
-    let full_name = format!("{namespace}.{pod}");
+    let full_name = format!("{namespace}.{}", pod.as_str());
     if full_name.len() <= LABEL_LENGTH {
         full_name
     } else {
@@ -200,7 +200,7 @@ pub fn retained_for(namespace: &Namespace, pod: &PodName) -> String {
 }
 
 /// 16 hexadecimal digits (FNV-1a).
-fn short_hash(name: &str) -> String {
+pub(super) fn short_hash(name: &str) -> String {
     let hash = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
     format!("{:016x}", name.bytes().fold(0xcbf2_9ce4_8422_2325, hash))
 }
@@ -436,6 +436,11 @@ impl Volume {
         self.keeper.is_some() || self.phase == "Released"
     }
 
+    /// Whether a provisioner has created it for a PVC, and its reference to that was cleared.
+    pub fn was_unbound(&self) -> bool {
+        self.phase == "Available" && self.claim.is_none() && self.meta.name.starts_with("pvc-")
+    }
+
     /// Whether its node affinity allows this node.
     pub fn is_accessible_from(&self, node: &Node) -> bool {
         self.node_terms.is_empty() || self.node_terms.iter().any(|term| term.matches(node))
@@ -522,6 +527,9 @@ pub struct StorageClass {
     pub expandable: bool,
     /// Whether it has the parameter `shared: "yes"` of the drivers of `OpenEBS`.
     pub is_shared: bool,
+    /// Whether a volume is pinned to the node that first attaches it, whatever the binding mode is:
+    /// `dataLocality: strict-local` of Longhorn.
+    pub follows_first_pod: bool,
 }
 
 impl StorageClass {

@@ -87,6 +87,9 @@ impl Subject {
 /// As in a sentence: `pvc/data-db-0`.
 impl fmt::Display for Subject {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Self::Set(name) = self {
+            return f.write_str(&name.with_kind());
+        }
         match self.nouns() {
             Some(nouns) => write!(f, "{}/{}", nouns.short, self.name()),
             None => f.write_str(self.name()),

@@ -5,8 +5,9 @@ use std::path::Path;
 
 use itertools::Itertools;
 
-use super::ClaimName;
+use super::{Claim, ClaimName};
 use super::{ContainerName, Meta, PodName, SchedulingRules, Selector, Subject, WorkloadName};
+use crate::phrase::{CommandLine, kubectl};
 
 /// The annotation of a StatefulSet with the name of its database. It overrides every other
 /// evidence.
@@ -32,6 +33,28 @@ pub struct Deployment {
     pub containers: Vec<ContainerSpec>,
     /// Its PVCs, each with the name of its volume.
     pub claims: Vec<(String, ClaimName)>,
+}
+
+impl Deployment {
+    pub fn mounts(&self, claim: &Claim) -> bool {
+        self.meta.namespace == claim.meta.namespace
+            && self.claims.iter().any(|(_, own)| own.0 == claim.meta.name)
+    }
+
+    /// Puts a command between its stop and its start. The start follows even a failure, because a
+    /// pod cannot mount a volume that is half moved.
+    pub fn while_stopped(&self, command: CommandLine) -> CommandLine {
+        if self.replicas == 0 {
+            return command;
+        }
+        let scale = |replicas: u32| {
+            kubectl(
+                "scale deployment {} --replicas {} -n {}",
+                &[&self.meta.name, &replicas, &self.meta.namespace],
+            )
+        };
+        scale(0).and(command).then(scale(self.replicas))
+    }
 }
 
 /// A database whose members run in several StatefulSets of one namespace.
@@ -198,6 +221,14 @@ impl Workload {
         split_ordinal(claim).map(|(_, ordinal)| ordinal)
     }
 
+    /// The member that has a PVC for itself, in range or not, with the name of that volume.
+    pub fn member_of_claim(&self, claim: &str) -> Option<(PodName, &str)> {
+        let member = self.pod_name(self.ordinal_of_claim(claim)?);
+        let own = self.claims_of(&member);
+        let (volume, _) = own.into_iter().find(|(_, name)| name == claim)?;
+        Some((member, volume))
+    }
+
     /// Describes the init containers that can write to a volume of a container: "clone writes to
     /// volume data".
     pub fn init_writers(&self, container: &ContainerName) -> Vec<String> {
@@ -278,7 +309,7 @@ impl Workload {
 
     /// `statefulset/NAME`.
     pub fn display(&self) -> String {
-        format!("statefulset/{}", self.meta.name)
+        self.name().with_kind()
     }
 
     /// Whether the partition of a rolling update keeps an ordinal on the old revision. It counts

@@ -141,6 +141,11 @@ impl CommandLine {
         self.chain("&&", next)
     }
 
+    /// Runs `next` whatever the result of this command is.
+    pub(crate) fn then(self, next: Self) -> Self {
+        self.chain(";", next)
+    }
+
     /// Passes the output of this command to `next`.
     pub(crate) fn pipe(self, next: Self) -> Self {
         self.chain("|", next)

@@ -40,6 +40,9 @@ pub enum AdoptionStage {
         /// The namespace and the uid in its `claimRef` when the plan was made.
         namespace: Namespace,
         holder: Uid,
+        /// Whether the pod that uses its PVC is deleted. Its next one waits for that PVC.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        stops_user: bool,
     },
     /// Restores the `claimRef` that this run has recorded, unless the member has the PV.
     Return { volume: ObjectRef },
@@ -66,6 +69,12 @@ pub struct WholeVolume {
     pub is_read_only: bool,
     /// Whether the pod runs as root instead of the `runAsUser` of the template (`--chown`).
     pub as_root: bool,
+    /// `None` for the image of the server.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub image: Option<String>,
+    /// The images that follow if that one has no shell, in this order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub spare_images: Vec<String>,
 }
 
 impl fmt::Display for Adoption {
@@ -77,6 +86,17 @@ impl fmt::Display for Adoption {
             }
             AdoptionStage::Discard { snapshot } => {
                 write!(f, "delete pvc/{}", restored_claim(snapshot))
+            }
+            AdoptionStage::Take {
+                volume,
+                stops_user: true,
+                ..
+            } => {
+                write!(
+                    f,
+                    "bind pv/{} to a temporary PVC, and stop its user",
+                    volume.name
+                )
             }
             AdoptionStage::Take { volume, .. } => {
                 write!(f, "bind pv/{} to a temporary PVC", volume.name)

@@ -35,6 +35,8 @@ pub enum Touch<'p> {
     Node(&'p str, NodeUse<'p>),
     /// An image other than that of the member.
     Image(&'p str),
+    /// An image that is used only if the ones before it have no shell.
+    SpareImage(&'p str),
     /// A helper pod that runs as root, although the member may not.
     Root,
     /// The selector of a Service, or whether that includes pods which are not ready.
@@ -77,7 +79,7 @@ impl fmt::Display for Touch<'_> {
             Self::Volume { name, .. } => write!(f, "pv/{name}"),
             Self::NewVolume(claim) => write!(f, "the new PV for pvc/{claim}"),
             Self::Node(name, _) => write!(f, "node/{name}"),
-            Self::Image(image) => write!(f, "the image {image}"),
+            Self::Image(image) | Self::SpareImage(image) => write!(f, "the image {image}"),
             Self::Root => f.write_str("a helper pod that runs as root"),
             Self::Selector(service) => write!(f, "service/{service}"),
             Self::Endpoint { list, from, to } => {
@@ -163,6 +165,17 @@ impl Plan {
         let mut images = Vec::new();
         for touch in all {
             if let Touch::Image(image) = touch {
+                images.push(image);
+            }
+        }
+        images.into_iter().unique().collect()
+    }
+
+    /// The images that its pods get if an earlier one has no shell, in that order.
+    pub fn spare_images(&self) -> Vec<&str> {
+        let mut images = Vec::new();
+        for touch in touches(&self.footprint().effects()) {
+            if let Touch::SpareImage(image) = touch {
                 images.push(image);
             }
         }
@@ -347,6 +360,7 @@ fn of_helper(helper: &HelperPod) -> Vec<Touch<'_>> {
     if let HelperVolumes::Whole(volume) = &helper.volumes {
         let claim = volume.claim.as_str();
         found.push(Touch::Claim(kept_claim(claim).unwrap_or(claim)));
+        found.extend(of_images(volume.image.as_deref(), &volume.spare_images));
         if volume.as_root {
             found.push(Touch::Root);
         }
@@ -403,6 +417,9 @@ fn of_relocation(stage: Stage, relocation: &Relocation) -> Vec<Touch<'_>> {
     match stage {
         Stage::Cordon => found.push(source(NodeUse::Change)),
         Stage::AllowReturn => found.push(source(NodeUse::Return)),
+        Stage::Finish if relocation.is_of_stopped_member() => {
+            found.extend([source(NodeUse::Change), target(NodeUse::Schedule)]);
+        }
         Stage::Prepare | Stage::Copy | Stage::Measure if !relocation.empty => {
             found.extend([source(NodeUse::Change), target(NodeUse::Schedule)]);
         }
@@ -423,6 +440,14 @@ fn of_relocation(stage: Stage, relocation: &Relocation) -> Vec<Touch<'_>> {
         | Stage::AwaitMember
         | Stage::Finalize => {}
     }
-    found.extend(relocation.image.as_deref().map(Touch::Image));
+    found.extend(of_images(
+        relocation.image.as_deref(),
+        &relocation.spare_images,
+    ));
     found
+}
+
+fn of_images<'p>(image: Option<&'p str>, spare: &'p [String]) -> impl Iterator<Item = Touch<'p>> {
+    let spare = spare.iter().map(|image| Touch::SpareImage(image));
+    image.map(Touch::Image).into_iter().chain(spare)
 }

@@ -145,6 +145,15 @@ impl WorkloadRef {
             uid: set.meta.uid.clone(),
         }
     }
+
+    /// Refers to the StatefulSet that stands for a PVC without one.
+    pub fn of_claim(namespace: &Namespace, claim: &str) -> Self {
+        Self {
+            namespace: namespace.clone(),
+            name: WorkloadName::for_claim(claim),
+            uid: crate::model::standalone_uid(namespace, claim),
+        }
+    }
 }
 
 /// The purpose of a plan.

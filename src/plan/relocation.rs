@@ -2,10 +2,16 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{ObjectRef, Permission, RunId};
+use super::{BoundVolume, Effect, ObjectRef, Permission, Plan, RunId};
 use crate::model::{
-    ContainerName, NodeName, PodName, RELOCATION_TAINT, copy_claim_name, writer_pod_name,
+    ContainerName, NodeName, Objection, PodName, RELOCATION_TAINT, Rule, copy_claim_name,
+    helper_pod_name, keeper_name, writer_pod_name,
 };
+use crate::phrase::{bytes, quantity};
+
+/// How much of a smaller volume the data may fill. The file system needs some of it, and `status`
+/// warns from 85%.
+const MAX_PERCENT: u64 = 75;
 
 /// How the volumes of a member are migrated.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
@@ -59,6 +65,9 @@ pub struct Relocation {
     /// The image of the copy pods; `None` to use the container's image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image: Option<String>,
+    /// The images that follow if that one has no shell, in this order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub spare_images: Vec<String>,
     /// The PVCs whose volumes are copied, all of them together.
     pub claims: Vec<RelocatedClaim>,
     /// The bandwidth limit in bytes per second; `None` for no limit.
@@ -92,6 +101,20 @@ pub struct Relocation {
     /// Whether the member is down already, so that a fence keeps it down instead of a hold.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_absent: bool,
+}
+
+impl Plan {
+    /// Its relocation, if that [`Relocation::is_of_stopped_member`]. An undo has it too.
+    pub fn stopped_member_copy(&self) -> Option<&Relocation> {
+        self.steps().find_map(|step| {
+            let Effect::Relocate { relocation, .. } = &step.effect else {
+                return None;
+            };
+            relocation
+                .is_of_stopped_member()
+                .then_some(relocation.as_ref())
+        })
+    }
 }
 
 impl RunId {
@@ -164,6 +187,31 @@ impl RelocatedClaim {
         }
     }
 
+    /// The name of the PVC that keeps the old volume.
+    pub fn keeper_name(&self) -> String {
+        keeper_name(&self.claim.name, &self.volume.name)
+    }
+
+    /// Refuses a new volume that is too small for this amount of data.
+    pub fn check_fit(&self, used: u64) -> Option<Objection> {
+        let size = self.new.as_ref()?.bytes;
+        let percent = if size < self.bytes { MAX_PERCENT } else { 100 };
+        let needed = (used / percent).saturating_mul(100);
+        if needed <= size {
+            return None;
+        }
+        let unit = if needed > 1 << 30 { 1 << 30 } else { 1 << 20 };
+        let enough = quantity(needed.div_ceil(unit).saturating_mul(unit));
+        let objection = Rule::Fit
+            .permanent(format!(
+                "pvc/{} has {} of data",
+                self.claim.name,
+                bytes(used)
+            ))
+            .requirement(format!("the data may fill {percent}% of {}", bytes(size)));
+        Some(objection.fix(format!("pass at least --size {enough}")))
+    }
+
     /// The name of the temporary PVC that provisions the new volume.
     pub fn copy_claim_name(&self) -> String {
         copy_claim_name(&self.claim.name, &self.claim.uid)
@@ -178,7 +226,21 @@ impl Relocation {
 
     /// Whether the target is tainted while the member is down.
     pub fn taints(&self) -> bool {
-        !self.is_on_network
+        !self.is_on_network && !self.is_of_stopped_member()
+    }
+
+    /// Whether it copies volumes that no pod uses, and starts none.
+    pub fn is_of_stopped_member(&self) -> bool {
+        self.is_absent && !self.empty
+    }
+
+    /// The old PVCs with their PVs.
+    pub fn bound_volumes(&self) -> Vec<BoundVolume> {
+        let bound = |relocated: &RelocatedClaim| BoundVolume {
+            claim: relocated.claim.clone(),
+            volume: relocated.volume.clone(),
+        };
+        self.claims.iter().map(bound).collect()
     }
 
     /// The node on which the member must start; `None` if its new volumes may be usable on others.
@@ -196,7 +258,7 @@ impl Relocation {
 
     /// The name of the pod that reads the old volumes.
     pub fn reader_pod(&self) -> String {
-        format!("kubectl-stateful-{}-source", self.member)
+        format!("{}-source", helper_pod_name(&self.member))
     }
 
     /// The name of the pod that writes the new volumes.
@@ -329,6 +391,12 @@ impl Stage {
                 )
             }
             Self::Finish => "copy the remaining changes, and verify the copy".to_owned(),
+            Self::Swap if relocation.is_of_stopped_member() => {
+                format!("bind {names} to the new {volume}")
+            }
+            Self::SwapBack if relocation.is_of_stopped_member() => {
+                format!("check that no pod has used the new {volume}")
+            }
             Self::Swap if relocation.empty => {
                 format!("bind {names} to the new {volume}, and start {member}")
             }

@@ -25,12 +25,15 @@ pub enum Resized {
     Containers,
 }
 
-/// The new size or class of the PVCs of one `volumeClaimTemplate`.
+/// The new size or class of the PVCs of a `volumeClaimTemplate`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct VolumeChange {
     /// The name of the template.
     pub template: String,
+    /// The names of further templates with the same change.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub others: Vec<String>,
     /// The size in bytes; `None` keeps it.
     pub bytes: Option<u64>,
     /// The StorageClass; `None` keeps it.
@@ -38,6 +41,15 @@ pub struct VolumeChange {
 }
 
 impl VolumeChange {
+    pub fn templates(&self) -> Vec<&str> {
+        let all = std::iter::once(&self.template).chain(&self.others);
+        all.map(String::as_str).collect()
+    }
+
+    pub fn covers(&self, template: &str) -> bool {
+        self.templates().contains(&template)
+    }
+
     /// Whether a PVC or a template with this size and class needs no change.
     pub fn is_met(&self, bytes: Option<u64>, class: Option<&String>) -> bool {
         self.bytes.is_none_or(|new| bytes == Some(new))

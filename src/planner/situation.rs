@@ -15,7 +15,7 @@ use crate::model::{
     Accepted, Change, Claim, ClaimName, Code, Command, ContainerName, ContainerSpec, DataPlace,
     Finding, Known, Namespace, Node, NodeName, Objection, Pdb, Pod, PodName, ProbeOutput,
     RETAINED_LABEL, Resource, Role, Snapshot, Topology, Uid, Volume, VolumeName, Workload,
-    retained_for,
+    WorkloadName, original_claim, retained_for,
 };
 use crate::phrase::{CommandLine, Text, kubectl};
 use crate::plan::{
@@ -282,6 +282,15 @@ impl<'a> Situation<'a> {
                 .is_none_or(Vec::is_empty)
     }
 
+    /// What a member is once it works again. Only an engine with replicas has anything to sync.
+    pub fn when_back(&self) -> &'static str {
+        if self.engine.is_generic() || self.is_alone() {
+            "ready"
+        } else {
+            "ready and in sync"
+        }
+    }
+
     /// The members in range whose role is unknown.
     pub fn unresponsive(&self) -> Vec<PodName> {
         let rows = self.rows();
@@ -382,7 +391,7 @@ impl<'a> Situation<'a> {
     /// A command of this program for the database, with its namespace. Each of `flags` has a
     /// leading space.
     pub(super) fn command(&self, subcommand: &str, flags: &str) -> CommandLine {
-        let name = self.workload.database_name();
+        let name = WorkloadName::from(self.workload.database_name());
         let namespace = &self.workload.meta.namespace;
         kubectl(
             &format!("stateful {subcommand} {{}}{flags} -n {{}}"),
@@ -394,7 +403,7 @@ impl<'a> Situation<'a> {
     pub(super) fn cleanup_command(&self) -> CommandLine {
         kubectl(
             "stateful cleanup {} -n {}",
-            &[&self.workload.meta.name, self.namespace()],
+            &[&self.workload.name(), self.namespace()],
         )
     }
 
@@ -650,11 +659,19 @@ impl<'a> Situation<'a> {
     pub fn retained_volumes(&self, member: &PodName) -> Vec<&'a Volume> {
         let namespace = &self.workload.meta.namespace;
         let label = retained_for(namespace, member);
-        let labelled = self
-            .snapshot
-            .volumes
-            .iter()
-            .filter(|volume| volume.meta.labels.get(RETAINED_LABEL) == Some(&label));
+        // A PVC without a StatefulSet inherits the volumes of the member that once had it.
+        let is_inherited = |volume: &Volume| {
+            let mut claims = volume.claim.iter();
+            self.workload.is_standalone()
+                && claims.any(|claim| {
+                    self.workload
+                        .has_plain_claim(original_claim(claim.name.as_str()))
+                })
+        };
+        let labelled = self.snapshot.volumes.iter().filter(|volume| {
+            let found = volume.meta.labels.get(RETAINED_LABEL);
+            found.is_some_and(|found| *found == label || is_inherited(volume))
+        });
         // The label may be a hash.
         labelled
             .filter(|volume| {

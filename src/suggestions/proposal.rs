@@ -412,6 +412,7 @@ impl Proposals<'_> {
                 let set = situation.statefulsets().find(|set| set.name() == *name)?;
                 let volume = VolumeChange {
                     template: claim_template(set, template.as_ref())?,
+                    others: Vec::new(),
                     bytes: Some(*bytes),
                     class: None,
                 };
@@ -426,6 +427,7 @@ impl Proposals<'_> {
                 let set = situation.statefulsets().find(|set| set.name() == *name)?;
                 let volume = VolumeChange {
                     template: claim_template(set, template.as_ref())?,
+                    others: Vec::new(),
                     bytes: *bytes,
                     class: class.clone(),
                 };

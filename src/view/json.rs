@@ -7,6 +7,7 @@ use serde::Serialize;
 
 use super::text;
 use crate::analyze::facts::outside::DeploymentReport;
+use crate::analyze::facts::unused::UnusedVolume;
 use crate::analyze::report::Report;
 use crate::phrase::Flags;
 
@@ -25,6 +26,16 @@ struct StatusList<'a> {
     /// The databases in Deployments; only in a list without a selector.
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     deployments: &'a [DeploymentReport],
+    /// The PVCs and PVs that nothing uses; only in such a list.
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    unused_volumes: &'a [UnusedVolume],
+}
+
+/// What a list has besides its StatefulSets.
+#[derive(Default)]
+pub struct Others {
+    pub deployments: Vec<DeploymentReport>,
+    pub unused_volumes: Vec<UnusedVolume>,
 }
 
 /// One StatefulSet.
@@ -40,11 +51,7 @@ struct Item<'a> {
 }
 
 impl<'a> StatusList<'a> {
-    fn new(
-        reports: &'a [Report],
-        deployments: &'a [DeploymentReport],
-        taken_at: Timestamp,
-    ) -> Self {
+    fn new(reports: &'a [Report], others: &'a Others, taken_at: Timestamp) -> Self {
         let of_database = |sets: &'a [Report]| {
             let problem = Report::of_database(sets).doubt();
             sets.iter().map(move |report| Item {
@@ -60,7 +67,8 @@ impl<'a> StatusList<'a> {
             kind: "StatusList",
             taken_at,
             items,
-            deployments,
+            deployments: &others.deployments,
+            unused_volumes: &others.unused_volumes,
         }
     }
 }
@@ -79,11 +87,11 @@ pub enum Error {
 /// Writes the reports as one JSON document.
 pub fn json(
     reports: &[Report],
-    deployments: &[DeploymentReport],
+    others: &Others,
     taken_at: Timestamp,
     flags: &Flags,
 ) -> Result<String, Error> {
-    document(&StatusList::new(reports, deployments, taken_at), flags)
+    document(&StatusList::new(reports, others, taken_at), flags)
 }
 
 /// Writes a value as one JSON document that is safe for terminals. Its commands get `flags`.
@@ -116,11 +124,11 @@ fn needs_escape(letter: char) -> bool {
 /// Writes the reports as one YAML document with the same fields.
 pub fn yaml(
     reports: &[Report],
-    deployments: &[DeploymentReport],
+    others: &Others,
     taken_at: Timestamp,
     flags: &Flags,
 ) -> Result<String, Error> {
-    yaml_document(&StatusList::new(reports, deployments, taken_at), flags)
+    yaml_document(&StatusList::new(reports, others, taken_at), flags)
 }
 
 /// Writes a value as one YAML document that is safe for terminals. Its commands get `flags`.

@@ -32,6 +32,7 @@ pub mod status;
 pub(crate) mod style;
 mod table;
 pub mod text;
+pub mod unused;
 
 use crate::phrase::Flags;
 

@@ -74,22 +74,42 @@ fn phases(plan: &Plan) -> Vec<(Range<usize>, String)> {
     phases
 }
 
+/// Whether a title has the image of the helper pods.
+pub(super) fn names_image(plan: &Plan) -> bool {
+    matches!(plan.goal, Goal::Migrate { .. })
+        && plan.stage(Stage::Swap).is_some()
+        && plan.stopped_member_copy().is_none()
+}
+
 /// What the steps of a part do together; `None` if each of them matters.
 fn title(plan: &Plan, part: Part) -> Option<String> {
     let has_new_volumes = plan.stage(Stage::Swap).is_some();
+    let is_offline = plan
+        .stage(Stage::Swap)
+        .is_some_and(|(_, copy)| copy.is_offline);
+    if plan.stopped_member_copy().is_some() {
+        let title = "keep all pods off the data, and copy it";
+        return (part == Part::Before && has_new_volumes).then(|| title.to_owned());
+    }
     // The image takes the place of other words, because the screen has no row to spare.
     if part == Part::Before
-        && has_new_volumes
+        && names_image(plan)
         && let Goal::Migrate { pod, empty, .. } = &plan.goal
         && let [image] = plan.images()[..]
     {
-        return Some(if *empty {
+        return Some(if *empty || is_offline {
             format!("prepare new volumes with the image {image}")
         } else {
             format!("copy while {pod} runs, with the image {image}")
         });
     }
     Some(match (&plan.goal, part) {
+        (Goal::Migrate { pod, .. }, Part::Before) if is_offline => {
+            format!("prepare new volumes for {pod}")
+        }
+        (Goal::Migrate { pod, .. }, Part::During) if is_offline => {
+            format!("copy the data while {pod} is down, and start it")
+        }
         (Goal::Adopt { pod }, Part::Before)
             if !plan.left_down.is_empty()
                 && plan.steps().all(|step| step.effect.operations().is_empty()) =>

@@ -80,7 +80,8 @@ pub fn plan(plan: &Plan, detail: Detail, screen: &Screen) -> String {
         .collect();
     out += &(notes(&accepted, screen)
         + &notes(&plan.notes, screen)
-        + &notes(&plan.interim_notes, screen));
+        + &notes(&plan.interim_notes, screen)
+        + &notes(&image_notes([plan].into_iter()), screen));
     if detail == Detail::Checks && plan.stopped.is_some() {
         let of_engine = engines::by_name(&plan.engine).and_then(|engine| engine.restart.note);
         out += &notes(&Vec::from_iter(of_engine.map(Text::from)), screen);
@@ -175,6 +176,14 @@ fn halves(plan: &Plan, lasting_notes: &[Text], screen: &Screen) -> (String, Stri
     phases::write_phases(&mut start, plan, screen);
     for note in lasting_notes.iter().chain(&plan.interim_notes) {
         write_note(&mut start, note, screen);
+    }
+    let images = if phases::names_image(plan) {
+        Vec::from_iter(spare_note(plan))
+    } else {
+        image_notes([plan].into_iter())
+    };
+    for note in images {
+        write_note(&mut start, &note.into(), screen);
     }
     if let Some(member) = plan.pod_created_from(0) {
         write_note(&mut start, &pod_creation(member).into(), screen);
@@ -365,6 +374,15 @@ pub(super) fn headline(plan: &Plan) -> String {
 
 fn headline_parts(plan: &Plan) -> (String, String) {
     let goal = match &plan.goal {
+        Goal::Migrate {
+            from, to: Some(to), ..
+        } if plan.workload.name.is_standalone() => {
+            if from == to {
+                "copy it to a new volume".to_owned()
+            } else {
+                format!("move it from {from} to {to}")
+            }
+        }
         Goal::ScaleDown { from, to } | Goal::ScaleUp { from, to } => {
             format!("scale from {from} to {to} replicas")
         }
@@ -451,8 +469,9 @@ fn headline_parts(plan: &Plan) -> (String, String) {
         Goal::Undo { of } => format!("undo run {of}"),
     };
     let subject = format!(
-        "plan for statefulset/{} in namespace {}",
-        plan.workload.name, plan.workload.namespace
+        "plan for {} in namespace {}",
+        plan.workload.name.with_kind(),
+        plan.workload.namespace
     );
     if !plan.unverified {
         return (subject, goal);
@@ -537,11 +556,18 @@ fn draw_checks(out: &mut String, step: &Step, screen: &Screen) {
 
 /// A note for each image in these plans that is not the image of a member.
 pub(super) fn image_notes<'p>(plans: impl Iterator<Item = &'p Plan>) -> Vec<String> {
-    plans
-        .flat_map(Plan::images)
-        .unique()
-        .map(|image| format!("helper pods use the image {image}"))
-        .collect()
+    let notes = plans.flat_map(|plan| {
+        let images = plan.images().into_iter();
+        let certain = images.map(|image| format!("helper pods use the image {image}"));
+        certain.chain(spare_note(plan))
+    });
+    notes.unique().collect()
+}
+
+fn spare_note(plan: &Plan) -> Option<String> {
+    let images = plan.spare_images();
+    let order = images.join(", or else ");
+    (!images.is_empty()).then(|| format!("if an image has no shell, helper pods use {order}"))
 }
 
 /// The result of a step that waits for no check; `None` if it would only repeat the text of the

@@ -455,6 +455,10 @@ impl Object for StorageClass {
             waits_for_consumer: self.volume_binding_mode == "WaitForFirstConsumer",
             reclaim_policy: self.reclaim_policy,
             expandable: self.allow_volume_expansion,
+            follows_first_pod: self
+                .parameters
+                .iter()
+                .any(|(key, value)| key == "dataLocality" && value == "strict-local"),
             is_shared: self
                 .parameters
                 .iter()

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use itertools::Itertools;
 
-use crate::cluster::{Cluster, Scope};
+use crate::cluster::{Cluster, ClusterError, Scope};
 use crate::collect::read_statefulsets;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{self, JournalLocation, Journals, StoredRuns};
@@ -71,7 +71,7 @@ pub(crate) async fn find_journals<'c>(
             all_runs(&scope, location, context, cluster).await?,
         )?]
     } else {
-        let name = Name::one(names)?;
+        let name = Name::one(names)?.or_claim();
         match Box::pin(Target::find(&name, Wanted::Database, context, cluster)).await {
             Ok(target) => target.sets.iter().map(WorkloadRef::of).collect(),
             // Its run has deleted it.
@@ -176,6 +176,12 @@ async fn runs_in_namespace(
     workloads.extend(deleted);
 
     let namespace = context.namespaces.of_journals.clone();
+    if let Scope::One(own) = scope {
+        match journal::standalone_sets(cluster, own, namespace.as_ref()).await {
+            Err(ClusterError::Forbidden { .. }) if location == JournalLocation::Local => {}
+            found => workloads.extend(found?),
+        }
+    }
     let found = journal::list_runs(cluster, &workloads, namespace.as_ref(), location).await?;
     warn_unreadable_journals(
         &context.ui,
@@ -239,8 +245,8 @@ pub(crate) async fn select_run(
     };
     let chosen = chosen.ok_or_else(|| {
         none(format!(
-            "statefulset/{} has no run that can be {action}",
-            workload.name
+            "{} has no run that can be {action}",
+            workload.name.with_kind()
         ))
     })?;
 

@@ -12,10 +12,14 @@ fn json_and_yaml_are_equivalent() {
     let now: Timestamp = "2026-05-12T03:00:00.5Z".parse().unwrap();
     for report in reports::all() {
         let reports = [report];
-        let from_json: serde_json::Value =
-            serde_json::from_str(&json::json(&reports, &[], now, &Flags::NONE).unwrap()).unwrap();
-        let from_yaml: serde_json::Value =
-            serde_saphyr::from_str(&json::yaml(&reports, &[], now, &Flags::NONE).unwrap()).unwrap();
+        let from_json: serde_json::Value = serde_json::from_str(
+            &json::json(&reports, &json::Others::default(), now, &Flags::NONE).unwrap(),
+        )
+        .unwrap();
+        let from_yaml: serde_json::Value = serde_saphyr::from_str(
+            &json::yaml(&reports, &json::Others::default(), now, &Flags::NONE).unwrap(),
+        )
+        .unwrap();
         assert_eq!(from_json, from_yaml);
         assert_eq!(from_json["takenAt"], "2026-05-12T03:00:00Z");
         assert_eq!(
@@ -28,7 +32,13 @@ fn json_and_yaml_are_equivalent() {
 #[test]
 fn json_keeps_control_characters_escaped() {
     let now = Timestamp::UNIX_EPOCH;
-    let text = json::json(&[reports::hostile()], &[], now, &Flags::NONE).unwrap();
+    let text = json::json(
+        &[reports::hostile()],
+        &json::Others::default(),
+        now,
+        &Flags::NONE,
+    )
+    .unwrap();
     assert!(text.chars().all(|c| c == '\n' || c >= ' '));
     let read: serde_json::Value = serde_json::from_str(&text).unwrap();
     assert_eq!(
@@ -43,7 +53,13 @@ fn a_statefulset_as_yaml() {
         rows: Vec::new(),
         ..reports::healthy()
     };
-    let yaml = json::yaml(&[report], &[], Timestamp::UNIX_EPOCH, &Flags::NONE).unwrap();
+    let yaml = json::yaml(
+        &[report],
+        &json::Others::default(),
+        Timestamp::UNIX_EPOCH,
+        &Flags::NONE,
+    )
+    .unwrap();
     insta::assert_snapshot!(yaml, @r#"
     apiVersion: kubectl-stateful.io/v1
     items:
@@ -111,7 +127,7 @@ fn a_statefulset_as_yaml() {
 fn a_row_as_yaml() {
     let yaml = json::yaml(
         &[reports::healthy()],
-        &[],
+        &json::Others::default(),
         Timestamp::UNIX_EPOCH,
         &Flags::NONE,
     )

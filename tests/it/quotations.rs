@@ -49,7 +49,8 @@ fn status(file: &Value) -> Status {
         colour: false,
         ..Screen::PLAIN
     };
-    let json = view::json::json(&reports, &[], now, &Flags::NONE).unwrap();
+    let json =
+        view::json::json(&reports, &view::json::Others::default(), now, &Flags::NONE).unwrap();
     let outputs = [
         contents.problems.join("\n"),
         view::status::render(&reports, wide, &screen),

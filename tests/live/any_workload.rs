@@ -5,35 +5,35 @@ use crate::support::{Namespace, Node, Running, field, plain_set, proves, volume_
 
 /// Stands in for the operator, which does nothing while its resource is unchanged. The garbage
 /// collector leaves an object alone if it does not know the kind of its owner.
-const OWNED_BY_PROMETHEUS: &str = r#"{"metadata": {"ownerReferences": [{
+pub(crate) const OWNED_BY_PROMETHEUS: &str = r#"{"metadata": {"ownerReferences": [{
     "apiVersion": "monitoring.coreos.com/v1", "kind": "Prometheus", "name": "k8s",
     "uid": "7c1f0c5e-0000-4000-8000-000000000001", "controller": true}]}}"#;
 
-fn sh(namespace: &Namespace, script: &str) -> String {
+pub(crate) fn sh(namespace: &Namespace, script: &str) -> String {
     namespace
         .exec_in("web-0", "main", &["sh", "-ec", script])
         .ok()
 }
 
 /// Writes a file on the volume of web-0, and returns what [`data`] must return from then on.
-fn fill(namespace: &Namespace) -> String {
+pub(crate) fn fill(namespace: &Namespace) -> String {
     sh(namespace, "head -c 300000 /dev/urandom >/data/kept && sync");
     data(namespace)
 }
 
-fn data(namespace: &Namespace) -> String {
+pub(crate) fn data(namespace: &Namespace) -> String {
     sh(
         namespace,
         "sha256sum /data/kept && stat -c %u:%g /data/kept",
     )
 }
 
-fn node_of(namespace: &Namespace, pod: &str) -> Node {
+pub(crate) fn node_of(namespace: &Namespace, pod: &str) -> Node {
     Node::new(&namespace.field(&format!("pod/{pod}"), "{.spec.nodeName}"))
 }
 
 /// The screen as one line, because sentences are wrapped.
-fn unwrapped(screen: &str) -> String {
+pub(crate) fn unwrapped(screen: &str) -> String {
     screen.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
@@ -161,7 +161,7 @@ fn a_pending_standby_of_postgresql_moves_and_catches_up() {
 }
 
 /// Its own PVC, and an init container that gives the whole volume to the server's user.
-const CHART: &str = "
+pub(crate) const CHART: &str = "
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata: {name: home, labels: {helm.sh/chart: web-VERSION}}
@@ -318,4 +318,117 @@ fn a_member_whose_disk_is_lost_starts_empty_once_that_is_accepted() {
     assert_eq!(sh(&namespace, "ls /data"), "");
     assert!(volume_state(&volume).contains("Retain"));
     proves("the member runs on another node with an empty volume, and the old one is kept");
+}
+
+/// The server's image has only `/busybox`, and no `sh`.
+pub(crate) const WITHOUT_SHELL: &str = "
+apiVersion: apps/v1
+kind: StatefulSet
+metadata: {name: web}
+spec:
+  serviceName: web
+  selector: {matchLabels: {app: web}}
+  template:
+    metadata: {labels: {app: web}}
+    spec:
+      terminationGracePeriodSeconds: 1
+      securityContext: {runAsNonRoot: true, runAsUser: 10001, fsGroup: 10001}
+      initContainers:
+        - {name: init, image: docker.io/library/busybox:1, imagePullPolicy: Never, command: ['true']}
+      containers:
+        - name: main
+          image: docker.io/local/pause:1
+          imagePullPolicy: Never
+          volumeMounts: [{name: data, mountPath: /data}, {name: logs, mountPath: /logs}]
+  volumeClaimTemplates:
+    - metadata: {name: data}
+      spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 64Mi}}}
+    - metadata: {name: logs}
+      spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 64Mi}}}
+";
+
+#[test]
+fn an_image_without_a_shell_needs_no_flag_and_two_pvcs_take_one_outage() {
+    require_mover();
+    let namespace = Namespace::new("no-shell");
+    namespace.start(WITHOUT_SHELL, "web", 1);
+    let busybox = |line: &str| {
+        let words: Vec<&str> = ["/busybox"].into_iter().chain(line.split(' ')).collect();
+        namespace.exec_in("web-0", "main", &words).ok()
+    };
+    busybox("dd if=/dev/urandom of=/data/kept bs=1M count=8");
+    busybox("dd if=/dev/urandom of=/logs/kept bs=1k count=8");
+    let sums = || busybox("sha256sum /data/kept /logs/kept");
+    let kept = sums();
+    let pod = || namespace.field("pod/web-0", "{.metadata.uid}");
+
+    let before = pod();
+    let words = ["migrate", "web", "--pvc", "data", "--size", "8Mi", "--yes"];
+    let failed = namespace.stateful(&words);
+    let output = unwrapped(&failed.combined());
+    assert!(
+        failed.code != 0 && output.contains("pass at least --size"),
+        "{output}"
+    );
+    assert_eq!(pod(), before);
+    if output.contains("stateful undo") {
+        namespace.changes(&["undo", "web", "--yes"]);
+    }
+    proves("data that does not fit is found before the member stops");
+
+    namespace.changes(&["migrate", "web", "--pvc", "data", "--size", "32Mi", "--yes"]);
+    assert_eq!(sums(), kept);
+    let output = namespace.changes(&["migrate", "web", "--storage-class", "network", "--yes"]);
+    assert_eq!(
+        output.stdout.matches("migrate web-0").count(),
+        1,
+        "{}",
+        output.stdout
+    );
+    let classes = "{.spec.volumeClaimTemplates[*].spec.storageClassName}";
+    assert_eq!(
+        namespace.field("statefulset/web", classes),
+        "network network"
+    );
+    for claim in ["pvc/data-web-0", "pvc/logs-web-0"] {
+        assert_eq!(
+            namespace.field(claim, "{.spec.storageClassName}"),
+            "network"
+        );
+    }
+    assert_eq!(sums(), kept);
+    proves("the volumes shrink and change their class with the image of the init container");
+}
+
+#[test]
+fn a_crashing_member_moves_without_an_override() {
+    require_mover();
+    let namespace = Namespace::new("crashing");
+    let manifest = plain_set("web", 1, "")
+        .replace(
+            "'trap exit TERM;",
+            "'[ \"$NODE\" != \"$(cat /data/bad)\" ] || exit 1; trap exit TERM;",
+        )
+        .replace(
+            "          volumeMounts:",
+            "          env: [{name: NODE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}]
+          volumeMounts:",
+        );
+    namespace.start(&manifest, "web", 1);
+    let kept = fill(&namespace);
+    let node = node_of(&namespace, "web-0");
+    let _uncordoned = node.uncordoned_at_end();
+    sh(&namespace, "echo $NODE >/data/bad");
+    namespace.kubectl(&["delete", "pod", "web-0"]).ok();
+    namespace.until_field(
+        "pod/web-0",
+        "{.status.containerStatuses[0].restartCount}",
+        "2",
+    );
+
+    namespace.changes(&["migrate", "web-0", "--yes"]);
+    namespace.wait_for_ready_pods("web", 1);
+    assert_ne!(node_of(&namespace, "web-0").name, node.name);
+    assert_eq!(data(&namespace), kept);
+    proves("a member that fails on its node runs on another one with its data");
 }

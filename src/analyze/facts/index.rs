@@ -31,6 +31,8 @@ pub(crate) struct Index<'a> {
     claim_users: Named<'a, Vec<&'a Pod>>,
     saved_claims: Vec<&'a Claim>,
     unused_claims: HashMap<&'a str, Vec<&'a Claim>>,
+    /// See [`Volume::was_unbound`].
+    pub(crate) unbound_volumes: Vec<&'a Volume>,
     volumes: HashMap<&'a str, &'a Volume>,
     volumes_of: Named<'a, Vec<&'a Volume>>,
     volumes_at: HashMap<&'a str, Vec<&'a Volume>>,
@@ -111,6 +113,11 @@ impl<'a> Index<'a> {
             claims_by_stem: group_by_name(snapshot.claims.iter().filter_map(claim_stem)),
             saved_claims: saved_claims(snapshot),
             unused_claims: unused_claims(snapshot),
+            unbound_volumes: snapshot
+                .volumes
+                .iter()
+                .filter(|one| one.was_unbound())
+                .collect(),
             claim_users: group_by_name(snapshot.pods.iter().flat_map(|pod| {
                 pod.claims
                     .iter()

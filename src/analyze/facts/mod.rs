@@ -25,6 +25,7 @@ pub mod scheduling;
 pub(super) mod separation;
 pub(super) mod state;
 pub(super) mod unchecked;
+pub mod unused;
 pub mod upgrade;
 pub(super) mod verdict;
 

@@ -12,12 +12,12 @@ use crate::model::{
     Claim, ClaimName, ContainerSpec, Deployment, HELPER_LABEL, KEEPER_LABEL, NodeName,
     RETAINED_LABEL, RetainedData, Snapshot, Volume,
 };
-use crate::phrase::{Flags, Text, kubectl, text};
+use crate::phrase::{CommandLine, Flags, Text, kubectl, text};
 
 /// What this program does for a database in a Deployment.
-pub(crate) const WAY_OUT: &str = "of a Deployment, `status` and `diff` read the objects, and no \
-    command changes it; `adopt` moves its data to a StatefulSet: docs/commands/adopt.md, \"From a \
-    Deployment to a StatefulSet\"";
+pub(crate) const WAY_OUT: &str = "no command changes a Deployment; `migrate pvc/NAME` moves its \
+    volume while it is stopped, and `adopt` gives that to a StatefulSet: docs/commands/adopt.md, \
+    \"From a Deployment to a StatefulSet\"";
 
 /// A Deployment whose database server mounts a PVC.
 pub(crate) struct DeployedDatabase<'a> {
@@ -202,7 +202,13 @@ pub(crate) fn claims_left_on<'a>(snapshot: &'a Snapshot, node: &NodeName) -> Vec
 
     let mut found = Vec::new();
     for volume in volumes_on(snapshot, node) {
-        for claim in &snapshot.claims {
+        let claims = match &volume.claim {
+            Some(holder) => {
+                in_namespace(&snapshot.claims, holder.namespace.as_str(), |one| &one.meta)
+            }
+            None => &snapshot.claims,
+        };
+        for claim in claims {
             // The PVC of a generic ephemeral volume ends with its pod.
             let is_ephemeral = claim
                 .meta
@@ -218,4 +224,32 @@ pub(crate) fn claims_left_on<'a>(snapshot: &'a Snapshot, node: &NodeName) -> Vec
         }
     }
     found
+}
+
+/// For each Deployment with volumes that are pinned to a node, the commands that move them.
+pub(crate) fn moves_off(snapshot: &Snapshot, node: &NodeName) -> Vec<Text> {
+    let left = claims_left_on(snapshot, node);
+    let mut advice = Vec::new();
+    for deployment in snapshot.deployments.iter().flatten() {
+        let own = left.iter().filter(|claim| deployment.mounts(claim));
+        if let Some(moves) = own
+            .map(|claim| move_command(claim))
+            .reduce(CommandLine::and)
+        {
+            advice.push(text!(
+                "move the data of deployment/{}, which is down meanwhile: {}",
+                deployment.meta.name,
+                deployment.while_stopped(moves)
+            ));
+        }
+    }
+    advice
+}
+
+pub(crate) fn move_command(claim: &Claim) -> CommandLine {
+    let meta = &claim.meta;
+    kubectl(
+        "stateful migrate pvc/{} -n {}",
+        &[&meta.name, &meta.namespace],
+    )
 }

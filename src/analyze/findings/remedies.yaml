@@ -33,7 +33,7 @@
     - if a disk no longer exists, re-clone its member or restore a backup
 - codes: [pvc-terminating]
   options:
-    - keep the pod running; afterwards, bind a new PVC of the same name to the PV => describe pvc {name} -n {ns}
+    - until then, keep the pod running => describe pvc {name} -n {ns}
 - codes: [pvc-differs]
   options:
     - decide whether the PVC or the template is right => describe pvc {name} -n {ns}

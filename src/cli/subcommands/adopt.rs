@@ -40,6 +40,9 @@ pub(in crate::cli) struct Args {
     /// Give the files to the user of the server; helper pods run as root
     #[arg(long)]
     chown: bool,
+    /// Image of the helper pods; it needs a shell [default: one of the member, or else busybox]
+    #[arg(long, value_name = "IMAGE")]
+    helper_image: Option<String>,
     #[command(flatten)]
     plan: PlanFlags,
 }
@@ -63,6 +66,7 @@ pub(super) async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         template: args.pvc,
         directory: args.directory,
         may_chown: args.chown,
+        image: args.helper_image,
     };
     let settings = args.plan.settings();
     runner::start(context, &settings, async |runner| {

@@ -18,11 +18,14 @@ use crate::workflow::runner;
   # Copy all members of db to smaller volumes of another class
   kubectl stateful migrate db --storage-class fast --size 50Gi
 
+  # Move the PVC of a Deployment that is scaled to 0
+  kubectl stateful migrate pvc/grafana
+
   # Show the plan for moving db-2 to node-4
   kubectl stateful migrate db-2 --to node-4 --dry-run")]
 pub(in crate::cli) struct Args {
     /// Member to migrate: name of its pod, or NAME/ORDINAL; with --storage-class or --size also a
-    /// StatefulSet
+    /// StatefulSet; or pvc/NAME, for a PVC that no pod uses
     #[arg(value_name = "POD|NAME/ORDINAL")]
     member: String,
     /// StorageClass of the new volumes; the member stays on its node unless --to is given

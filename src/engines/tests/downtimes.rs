@@ -304,12 +304,14 @@ impl Case {
             template: None,
             directory: None,
             may_chown: false,
+            image: None,
             tag: "one".to_owned(),
             overrides: overrides(),
         };
         let found = adopt::FoundSource::Volume {
             uid: old.meta.uid.clone(),
             users: Vec::new(),
+            can_stop_user: false,
         };
         adopt::Planning::new(&situation, &request, &found)
             .and_then(|planning| planning.adoption(&[(keeper, report)].into(), id(), now()))

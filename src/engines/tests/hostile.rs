@@ -235,8 +235,8 @@ fn render_all(scene: &Scene, outputs: &[ProbeOutput]) -> Vec<String> {
         view::status::render(&reports, Layout::default(), &narrow),
         view::status::render(&reports, wide, &unlimited),
         view::list::render(&[line], Namespaces::Shown, Layout::default(), &narrow),
-        json::json(&reports, &[], now(), &narrow.flags).expect("JSON"),
-        json::yaml(&reports, &[], now(), &narrow.flags).expect("YAML"),
+        json::json(&reports, &json::Others::default(), now(), &narrow.flags).expect("JSON"),
+        json::yaml(&reports, &json::Others::default(), now(), &narrow.flags).expect("YAML"),
     ];
     let situation = Situation::new(
         &snapshot,

@@ -257,7 +257,13 @@ impl Recording {
             view::status::render(&reports, wide, &screen),
             view::prometheus::metrics(&reports, &[], now()),
         ];
-        let json = view::json::json(&reports, &[], now(), &Flags::NONE).unwrap();
+        let json = view::json::json(
+            &reports,
+            &view::json::Others::default(),
+            now(),
+            &Flags::NONE,
+        )
+        .unwrap();
         let mut texts: Vec<_> = warnings
             .into_iter()
             .map(|one| ("warning".to_owned(), one))

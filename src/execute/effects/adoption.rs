@@ -11,7 +11,7 @@
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim, Pod};
 use serde_json::{Value, json};
 
-use super::binding::{Bindings, is_kept, member_claim, temporary_reservation};
+use super::binding::{Bindings, RETRY_ANNOTATION, is_kept, member_claim, temporary_reservation};
 use super::hold::{Hold, is_held_down};
 use super::migrate::POLICY_ANNOTATION;
 use super::replacement::{Assignment, IfNotHeld, Replacement, next_claim, saved_manifest};
@@ -41,8 +41,8 @@ pub(crate) async fn find_source(
         VolumeSource::Claim(name) => {
             let claims = cluster.namespaced::<PersistentVolumeClaim>(namespace);
             let claim = claims.get(name.as_str()).await?;
-            if claim.volume_name().is_empty() || claim.is_terminating() {
-                return Ok(FoundSource::Unusable("is not bound, or is terminating"));
+            if claim.volume_name().is_empty() {
+                return Ok(FoundSource::Unusable("is not bound"));
             }
 
             // The owner of a namespace can write any `volumeName`.
@@ -60,15 +60,21 @@ pub(crate) async fn find_source(
 
     // The planner refuses a PV of a namespace that the user has not named.
     let mut users = Vec::new();
-    if volume.phase() == "Bound" && volume.is_claimed_in(namespace) {
-        for pod in users_of(cluster, &spec["claimRef"]).await? {
-            users.push(pod.name().to_owned());
-        }
+    if !volume.claim_uid().is_empty() && volume.is_claimed_in(namespace) {
+        users = users_of(cluster, &spec["claimRef"]).await?;
     }
+    let staying = users.iter().filter(|pod| !pod.is_terminating());
     Ok(FoundSource::Volume {
         uid: volume.uid().into(),
-        users,
+        can_stop_user: staying.count() <= 1 && users.iter().all(is_recreated),
+        users: users.iter().map(|pod| pod.name().to_owned()).collect(),
     })
+}
+
+/// Whether a controller replaces a pod, so that an undo lets it run again.
+fn is_recreated(pod: &Stored<Pod>) -> bool {
+    let mut owners = pod.owners().iter();
+    owners.any(|owner| ["StatefulSet", "ReplicaSet"].contains(&owner.kind.as_str()))
 }
 
 /// The PVC of a `claimRef`; `None` if it was deleted.
@@ -80,6 +86,19 @@ async fn claim_of(cluster: &Cluster, reference: &Value) -> Result<Option<Pvc>, C
             field(reference, "name"),
             &Uid::from(field(reference, "uid")),
         )
+        .await
+}
+
+/// Lets the volume controller look at the PVC of a `claimRef` at once.
+async fn wake_controller(
+    cluster: &Cluster,
+    reference: &Value,
+    claim: &Pvc,
+) -> Result<(), ClusterError> {
+    let namespace = Namespace::from(field(reference, "namespace"));
+    let claims = cluster.namespaced::<PersistentVolumeClaim>(&namespace);
+    claims
+        .annotate(claim, json!({RETRY_ANNOTATION: claim.version()}))
         .await
 }
 
@@ -149,7 +168,12 @@ pub(in crate::execute) async fn advance(
             volume,
             namespace,
             holder,
-        } => Box::pin(adopter.take(volume, namespace, holder)).await,
+            stops_user,
+        } => {
+            // A foreign journal could name the pod of anybody.
+            let stops_user = *stops_user && !hold.plan.is_foreign();
+            Box::pin(adopter.take(volume, namespace, holder, stops_user)).await
+        }
         AdoptionStage::Return { volume } => adopter.give_back(volume).await,
         AdoptionStage::Stop => adopter.stop().await,
         AdoptionStage::Swap {
@@ -215,6 +239,7 @@ impl Adopter<'_> {
         planned: &ObjectRef,
         namespace: &Namespace,
         holder: &Uid,
+        stops_user: bool,
     ) -> Result<StageProgress, ClusterError> {
         let bindings = self.bindings;
         let ownership = bindings.ownership();
@@ -230,7 +255,7 @@ impl Adopter<'_> {
                     "pv/{name} has got another PVC"
                 )));
             }
-            if volume.phase() == "Bound" {
+            if volume.phase() == "Bound" && !stops_user {
                 self.require_unused(reference).await?;
             }
             let taken = named
@@ -241,10 +266,14 @@ impl Adopter<'_> {
         ownership.volume(&volume).await?;
 
         // No pod can mount the former PVC any more, but one may have started just before.
-        if let Some(record) = self.record(&volume)
-            && record["phase"] == "Bound"
-        {
-            self.require_unused(&record["claimRef"]).await?;
+        if let Some(record) = self.record(&volume) {
+            let former = &record["claimRef"];
+            if stops_user {
+                complete!(self.stop_users(former));
+            }
+            if !field(former, "uid").is_empty() {
+                self.require_unused(former).await?;
+            }
         }
 
         let claims = bindings.claims();
@@ -269,6 +298,37 @@ impl Adopter<'_> {
             Err(error) if error.is_quota_exceeded() => Ok(StageProgress::Waiting(error.message())),
             progress => progress,
         }
+    }
+
+    /// Done when no pod has mounted a PVC whose volume was taken. That PVC is `Lost` first, so the
+    /// scheduler places no further pod with it.
+    async fn stop_users(&self, reference: &Value) -> Result<StageProgress, ClusterError> {
+        let cluster = self.bindings.cluster;
+        if let Some(claim) = claim_of(cluster, reference).await?
+            && claim.phase() != "Lost"
+        {
+            wake_controller(cluster, reference, &claim).await?;
+            return Ok(StageProgress::Waiting(text!(
+                "pvc/{} is still bound",
+                claim.name()
+            )));
+        }
+
+        let users = users_of(cluster, reference).await?;
+        let Some(pod) = users.iter().find(|pod| pod.may_run() && is_recreated(pod)) else {
+            return Ok(StageProgress::Done);
+        };
+        if !pod.is_terminating() {
+            let namespace = Namespace::from(field(reference, "namespace"));
+            cluster
+                .namespaced::<Pod>(&namespace)
+                .delete(pod.name(), pod.uid())
+                .await?;
+        }
+        Ok(StageProgress::Waiting(text!(
+            "pod/{} is terminating",
+            pod.name()
+        )))
     }
 
     async fn require_unused(&self, reference: &Value) -> Result<(), ClusterError> {

@@ -20,8 +20,8 @@ use crate::phrase::text;
 use crate::plan::BoundVolume;
 
 /// For people who look at the PVC. It is the value of an annotation with the key [`FENCE_LABEL`].
-const EXPLANATION: &str = "Lost on purpose, so that a former primary cannot start. Do not delete \
-    it; see kubectl stateful status.";
+const EXPLANATION: &str = "Lost on purpose, so that no pod can start with its volume. Do not \
+    delete it; see kubectl stateful status and history.";
 
 /// Whether the member of a PV cannot start with it.
 pub(super) fn is_fenced(volume: &Pv) -> bool {

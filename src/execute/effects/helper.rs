@@ -11,6 +11,7 @@ use super::pod_template::{
     self, OPERATION_ANNOTATION, Origin, Purpose, SCHEDULING_FIELDS, configuration_volume,
     security_context,
 };
+use super::spare_images::{attempt_of, lacks_shell, set_attempt};
 use super::{StageProgress, elements, ownership, pick, remove, statefulset};
 use crate::cluster::{Cluster, ClusterError, Stored};
 use crate::engines;
@@ -80,6 +81,21 @@ pub(in crate::execute) async fn create(
         let is_own = has_operation && pod.label(HELPER_LABEL) == Some(run.0.as_str());
         if is_own && let Some(state) = state(&pod) {
             return Ok(state);
+        }
+        if let HelperVolumes::Whole(volume) = &helper.volumes
+            && is_own
+            && lacks_shell(&pod)
+            && attempt_of(&pod) < volume.spare_images.len()
+        {
+            let mut next = build(cluster, plan, run, helper, argv).await?;
+            set_attempt(&mut next, &volume.spare_images, attempt_of(&pod) + 1);
+            let pods = cluster.namespaced::<Pod>(&workload.namespace);
+            pods.delete_with(pod.name(), pod.uid(), json!({"gracePeriodSeconds": 0}))
+                .await?;
+            ownership(cluster, plan).create_pod(next).await?;
+            return Ok(HelperState::Starting(
+                "the helper pod gets another image".to_owned(),
+            ));
         }
         let rejection = pod.rejection().filter(|_| is_own && !pod.is_terminating());
         if is_own && helper.input.is_none() && !pod.is_terminating() && rejection.is_none() {
@@ -553,6 +569,9 @@ fn mount_whole_volume(spec: &mut Value, volume: &WholeVolume) {
         .get("runAsUser")
         .and_then(Value::as_u64);
     let container = &mut spec["containers"][0];
+    if let Some(image) = &volume.image {
+        container["image"] = json!(image);
+    }
     let mount = json!({
         "name": WHOLE_VOLUME,
         "mountPath": format!("/{WHOLE_VOLUME}"),

@@ -37,6 +37,7 @@ pub(in crate::execute) async fn label_claim(
     let given = Labels::deserialize(&manifest["metadata"]["labels"]).unwrap_or_default();
     manifest["metadata"]["labels"] = json!(created_labels(&set, CreatedObject::Other, &given));
 
+    remove(manifest, "/metadata", "ownerReferences");
     for annotation in TRACKING_ANNOTATIONS {
         remove(manifest, "/metadata/annotations", annotation);
     }

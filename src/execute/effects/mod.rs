@@ -37,6 +37,7 @@ pub(crate) mod resize;
 pub(crate) mod rollout;
 pub(super) mod routing;
 pub(super) mod set_aside;
+mod spare_images;
 pub(crate) mod statefulset;
 pub(crate) mod volume_snapshots;
 

@@ -68,6 +68,7 @@ pub(super) struct Transfer<'a> {
     /// The name of the index. Each volume of a pod needs its own.
     pub(super) index: &'a str,
     pub(super) take_ownership: TakeOwnership,
+    pub(super) keeps_root: bool,
     pub(super) bytes_per_second: Option<u64>,
 }
 
@@ -168,6 +169,7 @@ impl Mover<'_> {
             sender: Some(transfer.sender_address),
             wait_seconds: SENDER_SECONDS,
             take_ownership: transfer.take_ownership,
+            keeps_root: transfer.keeps_root,
         };
         let (port_sender, port) = oneshot::channel();
         let mut port_sender = Some(port_sender);

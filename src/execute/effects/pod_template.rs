@@ -12,8 +12,8 @@ use super::labels::PodLabeller;
 use super::{elements, pick, statefulset};
 use crate::cluster::{Cluster, ClusterError, Stored};
 use crate::model::{
-    DEFAULT_CONTAINER, HELPER_LABEL, Labels, PodName, REVISION_LABEL, has_proxy_of, is_mesh_switch,
-    is_opt_out,
+    DEFAULT_CONTAINER, HELPER_LABEL, Labels, PodName, REVISION_LABEL, STANDALONE_OWNER,
+    has_proxy_of, is_mesh_switch, is_opt_out, standalone_claim,
 };
 use crate::plan::WorkloadRef;
 
@@ -105,6 +105,13 @@ impl<'a> Origin<'a> {
         self.admitted.map_or(self.template(), |pod| &pod["spec"])
     }
 
+    /// The `uid` and the `gid` of a running container, if its runtime reports them.
+    pub(super) fn user_of(self, container: &str) -> Option<&'a Value> {
+        let mut statuses = elements(&self.admitted?["status"]["containerStatuses"]);
+        let status = statuses.find(|status| status["name"] == container)?;
+        status.pointer("/user/linux")
+    }
+
     /// The security contexts with which the next pod of the member runs: of the pod, and of one of
     /// its containers.
     pub(super) fn next_contexts(self, name: &str) -> Result<(Value, Value), String> {
@@ -167,15 +174,21 @@ impl<'a> Origin<'a> {
             }
         };
 
+        let set = &self.set["metadata"];
+        let mut owners = Vec::new();
+        if set["name"].as_str().and_then(standalone_claim).is_some() {
+            annotations[STANDALONE_OWNER] = set["uid"].clone();
+        } else {
+            owners.push(json!({
+                "apiVersion": "apps/v1", "kind": "StatefulSet",
+                "name": set["name"], "uid": set["uid"],
+            }));
+        }
         let metadata = json!({
             "name": name,
             "labels": labeller.labels(self.mesh_switches(purpose, "labels"), has_member_name),
             "annotations": annotations,
-            "ownerReferences": [{
-                "apiVersion": "apps/v1", "kind": "StatefulSet",
-                "name": self.set.pointer("/metadata/name"),
-                "uid": self.set.pointer("/metadata/uid"),
-            }],
+            "ownerReferences": owners,
         });
         json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec})
     }

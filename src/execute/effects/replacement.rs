@@ -703,7 +703,7 @@ pub(in crate::execute) fn next_claim(old: &Pvc, volume: &Pv) -> Value {
 }
 
 /// The manifest of a new PVC: that of the old one, without its binding. The StatefulSet controller
-/// adds the owner references.
+/// adds its own owner references.
 pub(in crate::execute) fn replacement_claim(old: &Pvc, volume: Option<&str>) -> Value {
     let mut annotations = old.metadata.annotations.clone().unwrap_or_default();
     annotations
@@ -724,6 +724,11 @@ pub(in crate::execute) fn replacement_claim(old: &Pvc, volume: Option<&str>) -> 
         },
         "spec": spec,
     });
+    let mut owners = old.owners().to_vec();
+    owners.retain(|owner| !["StatefulSet", "Pod"].contains(&owner.kind.as_str()));
+    if !owners.is_empty() {
+        claim["metadata"]["ownerReferences"] = json!(owners);
+    }
     let managers: Vec<&Value> = applying_managers(old.json()).collect();
     if !managers.is_empty() {
         claim["metadata"]["managedFields"] = json!(managers);

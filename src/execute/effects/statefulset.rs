@@ -21,6 +21,10 @@ pub(super) async fn read(
     cluster: &Cluster,
     set: &WorkloadRef,
 ) -> Result<Stored<StatefulSet>, ClusterError> {
+    let standalone = cluster.standalone_set(&set.namespace, set.name.as_str());
+    if let Some(found) = Box::pin(standalone).await? {
+        return Ok(found);
+    }
     api(cluster, set)
         .get_same(set.name.as_str(), &set.uid)
         .await
@@ -133,6 +137,9 @@ pub(crate) async fn record_event(
     warning: bool,
     at: jiff::Timestamp,
 ) {
+    if set.name.is_standalone() {
+        return;
+    }
     let at = at.strftime("%Y-%m-%dT%H:%M:%SZ").to_string();
     let event = json!({
         "apiVersion": "v1",

@@ -368,7 +368,9 @@ impl<'a> Needs<'a> {
                 for bound in volumes {
                     self.reserve(&bound.claim.name, &bound.volume);
                 }
-                self.release(member);
+                if self.source.plan.stopped_member_copy().is_none() {
+                    self.release(member);
+                }
             }
             Effect::Adopt(adoption) => self.adopt(adoption),
             Effect::Rebind(rebinding) => self.rebind(rebinding),
@@ -437,6 +439,12 @@ impl<'a> Needs<'a> {
         let member = relocation.member.as_str();
         match stage {
             Stage::Prepare => self.prepare(relocation),
+            // The reader mounts the keepers.
+            Stage::Finish if relocation.is_of_stopped_member() => {
+                for relocated in &relocation.claims {
+                    self.keeper(&relocated.claim.name, &relocated.volume, self.weight);
+                }
+            }
             Stage::DeleteReader => self.delete(Kind::Pod, &relocation.reader_pod()),
             Stage::Copy | Stage::Measure | Stage::Finish => {
                 self.add(Need::Untestable("the connection between the copy pods"));
@@ -492,8 +500,11 @@ impl<'a> Needs<'a> {
                 if relocation.taints() {
                     self.tolerate_taint(member);
                 }
-                self.start(member, Place::Node(&relocation.target.node.name));
+                if !relocation.is_of_stopped_member() {
+                    self.start(member, Place::Node(&relocation.target.node.name));
+                }
             }
+            Stage::SwapBack if relocation.is_of_stopped_member() => {}
             Stage::SwapBack => {
                 for relocated in &relocation.claims {
                     let name = &relocated.claim.name;

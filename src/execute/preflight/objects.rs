@@ -46,11 +46,11 @@ impl Objects {
         effects: &[Upcoming<'_>],
     ) -> Result<Self, ClusterError> {
         let namespace = &plan.workload.namespace;
-        let set_api = cluster.namespaced::<StatefulSet>(namespace);
+        let all_sets = Box::pin(cluster.sets_beside(namespace, plan.workload.name.as_str()));
         let pod_api = cluster.namespaced::<Pod>(namespace);
         let claim_api = cluster.namespaced::<PersistentVolumeClaim>(namespace);
         let (all_sets, pods, claims) =
-            tokio::try_join!(set_api.list(), pod_api.list(), claim_api.list())?;
+            tokio::try_join!(all_sets, pod_api.list(), claim_api.list())?;
 
         let mut sets = Vec::new();
         for stored in all_sets {

@@ -17,6 +17,7 @@ pub(super) mod fixed_primary;
 pub(super) mod gitops;
 pub(super) mod helper;
 pub(super) mod hold;
+pub(super) mod images;
 pub(super) mod members;
 pub(super) mod objections;
 pub(super) mod owner;

@@ -240,6 +240,7 @@ pub fn scope_reads(touches: &[Touch<'_>]) -> RequiredReads {
             | Touch::SnapshotSource(_)
             | Touch::Root
             | Touch::Image(_)
+            | Touch::SpareImage(_)
             | Touch::Selector(_)
             | Touch::MembersOn(_) => {}
         }
@@ -315,7 +316,11 @@ impl Scope<'_> {
             // A selector is patched only while it names a member. Nodes are checked with the proofs
             // of their writes. An image is shown, and gets no more than that of the template.
             // A new volume belongs to a PVC that is listed too.
-            Touch::Selector(_) | Touch::NewVolume(_) | Touch::Node(..) | Touch::Image(_) => true,
+            Touch::Selector(_)
+            | Touch::NewVolume(_)
+            | Touch::Node(..)
+            | Touch::Image(_)
+            | Touch::SpareImage(_) => true,
             Touch::Endpoint { list, from, to } => self.is_own_endpoint(list, from, to),
             Touch::Root | Touch::MembersOn(_) => false,
         };

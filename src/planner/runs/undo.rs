@@ -531,7 +531,7 @@ pub fn check_reversible(run: &Run, undo: &Plan, cost: Option<WayBack>) -> Option
     let can_return = run.is_unfinished()
         && undo
             .stage(Stage::SwapBack)
-            .is_some_and(|(_, relocation)| !relocation.empty);
+            .is_some_and(|(_, relocation)| !relocation.empty && !relocation.is_absent);
     let has_way_back = undo.rebindings().next().is_some();
     if can_return && matches!(undo.volume, Some(VolumeChoice::Old | VolumeChoice::Current)) {
         return None;

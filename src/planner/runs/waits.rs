@@ -238,7 +238,7 @@ impl Awaited {
 
     fn by_stage(stage: Stage, relocation: &Relocation) -> Vec<Self> {
         // The swap ends when the member is scheduled with its new volumes.
-        if matches!(stage, Stage::Swap | Stage::AwaitMember) {
+        if matches!(stage, Stage::Swap | Stage::AwaitMember) && !relocation.is_of_stopped_member() {
             return vec![Self::Running(relocation.member.to_string())];
         }
         if !matches!(

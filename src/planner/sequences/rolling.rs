@@ -66,6 +66,7 @@ fn why_unconfirmed(action: &Action) -> String {
         | Action::Restart { .. }
         | Action::Switchover { .. }
         | Action::Release
+        | Action::Copy(_)
         | Action::Expand => not_in_outline(action),
     }
 }

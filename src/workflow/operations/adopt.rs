@@ -12,7 +12,7 @@ use crate::journal::Journals;
 use crate::model::{Namespace, PodName, VolumeSource};
 use crate::phrase::{kubectl, text};
 use crate::plan::{Plan, Sequence, WorkloadRef, restored_claim};
-use crate::planner::adopt::{Adopt, FoundSource, Planning, login_fix};
+use crate::planner::adopt::{Adopt, FoundSource, Planning, login_fix, rebind_terminating};
 use crate::planner::sequences::tasks::Task;
 use crate::workflow::hints::{resume_hint, undo_hint};
 use crate::workflow::reader::Reader;
@@ -27,6 +27,7 @@ pub(crate) struct Request {
     pub(crate) template: Option<String>,
     pub(crate) directory: Option<String>,
     pub(crate) may_chown: bool,
+    pub(crate) image: Option<String>,
 }
 
 pub(crate) async fn run(runner: Runner<'_>, name: &Name, given: Request) -> Result<(), Failure> {
@@ -46,10 +47,28 @@ pub(crate) async fn run(runner: Runner<'_>, name: &Name, given: Request) -> Resu
         template: given.template,
         directory: given.directory,
         may_chown: given.may_chown,
+        image: given.image,
         tag: runner.stamp().0.0,
         overrides: settings.overrides(),
     };
     let journals = runner.journals(set).await;
+
+    let plan_rebinding = async || {
+        let snapshot = reader.read().await?;
+        let (id, now) = runner.stamp();
+        let planned = rebind_terminating(&reader.situation(&snapshot)?, request, id, now);
+        planned
+            .transpose()
+            .map_err(|refusal| runner.refusal_failure(&refusal))
+    };
+    runner.ensure_no_unfinished_run(&journals, None).await?;
+    if Box::pin(plan_rebinding()).await?.is_some() {
+        let gone = || Failure::refused(format!("{} is no longer terminating", request.source));
+        let build_plan = async || Box::pin(plan_rebinding()).await?.ok_or_else(gone);
+        return Box::pin(runner.plan_and_run(journals, build_plan))
+            .await
+            .map(drop);
+    }
 
     // The second plan must have the volume that was read, whatever its name leads to by then.
     let inspected = RefCell::new(None);

@@ -45,7 +45,7 @@ pub(crate) async fn run(args: &Request, context: &Context) -> Result<(), Failure
                 });
         }
         for (set, found) in workloads {
-            let title = format!("statefulset/{} in {}\n", set.name, set.namespace);
+            let title = format!("{} in {}\n", set.name.with_kind(), set.namespace);
             let (Written::All | Written::ReaderGone) = context
                 .ui
                 .print(&(title + &render_history(found, &screen) + "\n"))?;
@@ -74,8 +74,8 @@ pub(crate) async fn run(args: &Request, context: &Context) -> Result<(), Failure
     warn_unreadable_journals(&context.ui, found.cluster_unreadable.as_deref());
     if found.runs.is_empty() {
         context.ui.status(&format!(
-            "statefulset/{} has no run",
-            journals.workload.name
+            "{} has no run",
+            journals.workload.name.with_kind()
         ));
         return Ok(());
     }

@@ -5,9 +5,7 @@ use std::time::Duration;
 use kubectl_stateful_mover::program::find_mover;
 
 use crate::failure::Failure;
-use crate::model::{
-    Answer, Objection, Obstacle, Overrides, PodName, Probe, Rule, Snapshot, Workload,
-};
+use crate::model::{Answer, Objection, Overrides, PodName, Probe, Snapshot, Workload};
 use crate::plan::{Plan, Relocation, Stage, WorkloadRef};
 use crate::planner::{self, Migrate, Refusal, Situation};
 use crate::workflow::reader::Reader;
@@ -60,11 +58,7 @@ impl Member<'_> {
         };
 
         ensure_movers_installed(relocation)?;
-        let mut objection = self.check_shell(&situation, relocation).await;
-        if objection.is_none() {
-            objection = self.check_fit(&situation, relocation).await;
-        }
-        match objection {
+        match self.check_fit(&situation, relocation).await {
             Some(objection) => Err(self.runner.refusal_failure(&Refusal::new(
                 format!("{}, migrate {}", situation.display(), self.pod),
                 vec![objection],
@@ -78,30 +72,6 @@ impl Member<'_> {
         cluster
             .exec(situation.namespace(), self.pod, probe, USAGE_TIMEOUT)
             .await
-    }
-
-    /// The helper pods use the image of the member, unless another one is given.
-    async fn check_shell(
-        self,
-        situation: &Situation<'_>,
-        relocation: &Relocation,
-    ) -> Option<Objection> {
-        if relocation.image.is_some() {
-            return None;
-        }
-        let probe = Probe {
-            id: "shell",
-            container: relocation.container.clone(),
-            argv: ["sh", "-c", ":"].map(str::to_owned).to_vec(),
-        };
-        let answer = self.ask(situation, &probe).await;
-        let obstacle @ Obstacle::NoProgram { .. } = Obstacle::of(&answer, &probe.container)? else {
-            return None;
-        };
-        let objection = Rule::Unsupported
-            .permanent(obstacle.to_string())
-            .requirement("the helper pods that copy the data need a shell");
-        Some(objection.fix("name an image that has one: --helper-image busybox"))
     }
 
     async fn check_fit(

@@ -1,6 +1,9 @@
 //! `migrate` and `rebuild`: give a member another node, or other volumes.
 
+use std::time::Duration;
+
 use k8s_openapi::api::core::v1::Node;
+use tokio::time::Instant;
 
 use super::member::Member;
 use super::resize::NewVolumes;
@@ -10,14 +13,18 @@ use crate::cluster::{Cluster, Scope};
 use crate::execute::Interrupt;
 use crate::execute::preflight::Remaining;
 use crate::failure::{Failure, FailureKind};
-use crate::model::{NodeName, PodName, Workload};
-use crate::phrase::{kubectl, text};
+use crate::model::{NodeName, PodName, Snapshot, Workload};
+use crate::phrase::{few, kubectl, text};
 use crate::plan::{MigrateOptions, Plan, RestartKind, StorageChange, WorkloadRef};
 use crate::planner;
 use crate::planner::Migrate;
 use crate::planner::sequences::tasks::Task;
+use crate::workflow::reader::Reader;
 use crate::workflow::runner::Runner;
 use crate::workflow::target::{Name, Target, Wanted};
+
+/// How much longer than its grace period a pod may take to end.
+const STOP_MARGIN: Duration = Duration::from_secs(60);
 
 /// Migrates the member that a name means. With another class or size, it may mean all members.
 pub(crate) async fn run(
@@ -32,7 +39,7 @@ pub(crate) async fn run(
     } else {
         Wanted::Member
     };
-    let found = async { runner.find(&Name::parse(word)?, wanted).await };
+    let found = async { runner.find(&Name::parse(word)?.or_claim(), wanted).await };
     let target = match Box::pin(found).await {
         Err(missing) if missing.kind == FailureKind::Usage => {
             return Err(as_node(word, runner.cluster).await.unwrap_or(missing));
@@ -42,16 +49,14 @@ pub(crate) async fn run(
     let set = target.set()?;
     let interrupt = &Interrupt::default();
     if !changes_volumes {
-        return Box::pin(migrate(
-            runner,
-            set,
-            &target.one_member()?,
-            &request,
-            interrupt,
-        ))
-        .await;
+        let member = member_to_move(runner, &target).await?;
+        return Box::pin(migrate(runner, set, &member, &request, interrupt)).await;
     }
 
+    let mut volumes = volumes.clone();
+    if let Some(named) = &target.volume {
+        volumes.templates = vec![named.clone()];
+    }
     let storage = volumes.change(set)?;
     if let Some(pod) = &target.member {
         let request = Migrate {
@@ -70,6 +75,45 @@ pub(crate) async fn run(
         ..storage
     };
     restart::change_storage(runner, &target, RestartKind::Migration, storage).await
+}
+
+/// Without replicas, that is the only member that has left a PVC.
+async fn member_to_move(runner: Runner<'_>, target: &Target) -> Result<PodName, Failure> {
+    let set = target.set()?;
+    if target.member.is_some() || set.replicas > 0 {
+        return target.one_member();
+    }
+    let snapshot = runner.reader_for(target).read().await?;
+    match &snapshot.stopped_members(set)[..] {
+        [only] => Ok(only.clone()),
+        [] => target.one_member(),
+        several => {
+            let message = format!("{} has the PVCs of {}", set.display(), few(several));
+            Err(Failure::new(FailureKind::Usage, message).hint("pass one of these members"))
+        }
+    }
+}
+
+/// Reads the state once the pods have ended that `kubectl scale` has just stopped.
+async fn read_when_stopped(
+    runner: Runner<'_>,
+    reader: &Reader<'_>,
+    pod: &PodName,
+) -> Result<Snapshot, Failure> {
+    let started = Instant::now();
+    let mut progress = None;
+    loop {
+        let snapshot = reader.read().await?;
+        let situation = reader.situation(&snapshot)?;
+        let ending = planner::ending_users(&situation, pod);
+        let grace = Duration::from_secs(situation.set_of(pod.as_str()).grace_seconds().into());
+        if ending.is_empty() || started.elapsed() > grace + STOP_MARGIN {
+            return Ok(snapshot);
+        }
+        let waiting = format!("waiting for {} to end", few(&ending));
+        progress.get_or_insert_with(|| runner.context.ui.progress(&waiting));
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
 }
 
 /// The failure for the name of a node; `None` unless the word is known to be one.
@@ -132,7 +176,7 @@ async fn migrate(
         reader,
         pod,
     };
-    let snapshot = reader.read().await?;
+    let snapshot = read_when_stopped(runner, reader, pod).await?;
     let Some(successor) = planner::successor(&reader.situation(&snapshot)?, pod, request) else {
         return member.run(set, request).await;
     };

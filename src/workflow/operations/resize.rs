@@ -11,10 +11,11 @@ use crate::planner::{ContainerResize, resize_containers};
 use crate::workflow::runner::Runner;
 use crate::workflow::target::{Name, Wanted};
 
-/// The size or the class that the volumes of one `volumeClaimTemplate` get.
+/// The size or the class that volumes get.
+#[derive(Clone)]
 pub(crate) struct NewVolumes {
-    /// `None` for the only one.
-    pub(crate) template: Option<String>,
+    /// Empty for the only one, or with only a class for all.
+    pub(crate) templates: Vec<String>,
     pub(crate) keeps_template: bool,
     pub(crate) bytes: Option<u64>,
     pub(crate) class: Option<String>,
@@ -27,29 +28,27 @@ impl NewVolumes {
             .into_iter()
             .map(|(volume, _)| volume)
             .collect();
-        let template = match (&self.template, &names[..]) {
-            (Some(name), _) if names.contains(&name.as_str()) => name.clone(),
-            (None, [only]) => (*only).to_owned(),
-            (_, []) => {
-                return Err(Failure::new(
-                    FailureKind::Usage,
-                    format!("{} has no volumeClaimTemplate", set.display()),
-                ));
-            }
-            _ => {
-                let failure = Failure::new(
-                    FailureKind::Usage,
-                    format!("specify a volumeClaimTemplate of {}", set.display()),
-                );
-                return Err(failure.hint(format!("pass --pvc {}", alternatives(&names))));
-            }
-        };
+        if names.is_empty() {
+            let message = format!("{} has no volumeClaimTemplate", set.display());
+            return Err(Failure::new(FailureKind::Usage, message));
+        }
+        // One size rarely fits all volumes, but one class does.
+        let mut chosen = self.templates.clone();
+        if chosen.is_empty() && (names.len() == 1 || self.bytes.is_none()) {
+            chosen = names.iter().map(|name| (*name).to_owned()).collect();
+        }
+        if chosen.is_empty() || chosen.iter().any(|name| !names.contains(&name.as_str())) {
+            let message = format!("specify a volumeClaimTemplate of {}", set.display());
+            let failure = Failure::new(FailureKind::Usage, message);
+            return Err(failure.hint(format!("pass --pvc {}", alternatives(&names))));
+        }
         Ok(StorageChange {
             keeps_template: self.keeps_template,
             ..StorageChange::new(
                 set.name(),
                 VolumeChange {
-                    template,
+                    template: chosen.remove(0),
+                    others: chosen,
                     bytes: self.bytes,
                     class: self.class.clone(),
                 },

@@ -105,7 +105,7 @@ impl Runner<'_> {
     /// Gets the confirmation: from `--yes`, or at the prompt.
     pub(super) fn consent(&self, plan: &Plan, question: &str) -> Result<Consent, Failure> {
         self.ask(
-            &format!("{question} on statefulset/{}", plan.workload.name),
+            &format!("{question} on {}", plan.workload.name.with_kind()),
             &self.place([&plan.workload.namespace]),
         )
     }

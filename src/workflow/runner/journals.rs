@@ -93,8 +93,9 @@ impl<'a> Runner<'a> {
             ""
         };
         let message = format!(
-            "run {} of statefulset/{}{local} is unfinished{foreign}",
-            open.id, workload.name
+            "run {} of {}{local} is unfinished{foreign}",
+            open.id,
+            workload.name.with_kind()
         );
         let run = match &open.run {
             Ok(run) => run,

@@ -64,7 +64,7 @@ impl Runner<'_> {
                 Some(rolling) => rolling.kind.noun().to_owned(),
                 None => plan.goal.to_string(),
             };
-            let operation = format!("statefulset/{}, {goal}", plan.workload.name);
+            let operation = format!("{}, {goal}", plan.workload.name.with_kind());
             self.refusal_failure(&Refusal::new(operation, objections))
         })?;
 

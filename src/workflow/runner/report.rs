@@ -191,8 +191,8 @@ impl Runner<'_> {
             )
         } else {
             format!(
-                "statefulset/{} in namespace {}: {} done{}{deleted}\n",
-                plan.workload.name,
+                "{} in namespace {}: {} done{}{deleted}\n",
+                plan.workload.name.with_kind(),
                 plan.workload.namespace,
                 plan.goal,
                 outage_clause(run, pause, has_route_lasted)

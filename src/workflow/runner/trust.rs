@@ -155,11 +155,10 @@ fn node_objection(run: &Run, unproven: &[Touch<'_>]) -> Option<Objection> {
     };
     let names: Vec<String> = unproven.iter().map(describe).unique().collect();
     let objection = Rule::JournalNode.permanent(format!(
-        "run {} was not recorded on this machine, and the cluster does not relate {} to \
-         statefulset/{}",
+        "run {} was not recorded on this machine, and the cluster does not relate {} to {}",
         run.plan.id,
         phrase::list(&names),
-        run.plan.workload.name
+        run.plan.workload.name.with_kind()
     ));
 
     if let [Touch::Node(node, NodeUse::Uncordon | NodeUse::Return)] = unproven {

@@ -10,7 +10,8 @@ use self::name::{Meaning, only_set};
 use crate::analyze::deployed_databases;
 use crate::cluster::{Cluster, Scope};
 use crate::collect::{
-    Keep, ReadRequest, not_found_message, read_cluster, read_deployments, read_statefulsets,
+    Keep, ReadRequest, find_statefulset, not_found_message, read_cluster, read_deployments,
+    read_statefulsets,
 };
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{JournalLocation, unfinished_recreations};
@@ -28,6 +29,8 @@ pub(crate) struct Target {
     pub(crate) sets: Vec<Workload>,
     /// The member that the user has named. It may have been removed.
     pub(crate) member: Option<PodName>,
+    /// The name in its pod of the PVC that the user has named.
+    pub(crate) volume: Option<String>,
 }
 
 impl Target {
@@ -39,6 +42,13 @@ impl Target {
     ) -> Result<Self, Failure> {
         let scope = Scope::One(context.namespaces.one(cluster)?);
         let mut snapshot = read_statefulsets(cluster, &scope).await?;
+        if let Some(claim) = name.claim()
+            && name.may_be_standalone
+            && name.meaning(&snapshot.workloads, wanted)?.0.is_empty()
+        {
+            let namespace = context.namespaces.one(cluster)?;
+            return Self::standalone(&WorkloadRef::of_claim(&namespace, claim), cluster).await;
+        }
         let (databases, member) =
             resolve(name, wanted, &snapshot.workloads, context, cluster).await?;
         let [database] = <[WorkloadName; 1]>::try_from(databases).map_err(|several| {
@@ -52,10 +62,28 @@ impl Target {
         snapshot.select(|set| set.is_called(&database));
         let mut sets = snapshot.workloads;
         sets.sort_by_key(|set| set.name() != database);
+        let named = name
+            .claim()
+            .and_then(|claim| sets[0].member_of_claim(claim));
         Ok(Self {
             name: database,
+            volume: named.map(|(_, volume)| volume.to_owned()),
             sets,
             member,
+        })
+    }
+
+    /// A PVC that belongs to no member. It need not exist: a run may be replacing it.
+    async fn standalone(set: &WorkloadRef, cluster: &Cluster) -> Result<Self, Failure> {
+        let unreadable = || Failure::refused(format!("the Deployment of {} is invalid", set.name));
+        let found = find_statefulset(cluster, set)
+            .await?
+            .ok_or_else(unreadable)?;
+        Ok(Self {
+            name: set.name.clone(),
+            member: Some(found.pod_name(0)),
+            volume: None,
+            sets: vec![found],
         })
     }
 
@@ -65,6 +93,9 @@ impl Target {
         context: &Context,
         cluster: &Cluster,
     ) -> Result<Self, Failure> {
+        if set.name.is_standalone() {
+            return Self::standalone(set, cluster).await;
+        }
         let name = Name::parse(&format!("sts/{}", set.name))?;
         Self::find(&name, Wanted::Database, context, cluster).await
     }
@@ -147,6 +178,12 @@ async fn resolve(
     let is_member = member.is_some() && (name.is_member() || wanted != Wanted::Database);
     if is_member || databases.contains(&name.name) {
         return Ok((databases, member));
+    }
+
+    if name.claim().is_some() {
+        let message = format!("{} belongs to no member of a StatefulSet", name.word);
+        let hint = "`migrate` can move such a PVC, and `adopt` can give it to a member";
+        return Err(Failure::new(FailureKind::Usage, message).hint(hint));
     }
 
     // A StatefulSet keeps its name while a run recreates it.

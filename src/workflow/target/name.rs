@@ -20,11 +20,14 @@ pub(crate) const KINDS: [&str; 8] = [
 
 const POD_KINDS: [&str; 3] = ["po", "pod", "pods"];
 
+const CLAIM_KINDS: [&str; 3] = ["pvc", "persistentvolumeclaim", "persistentvolumeclaims"];
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
     /// Also a database of several.
     StatefulSet,
     Pod,
+    Claim,
 }
 
 /// What a command works on. It decides only where a word has two meanings.
@@ -39,7 +42,7 @@ pub(crate) enum Wanted {
 /// The databases that a name means, and the member if it names one.
 pub(crate) type Meaning = (Vec<WorkloadName>, Option<PodName>);
 
-/// A word that names a database, a StatefulSet, a Helm release or a member.
+/// A word that names a database, a StatefulSet, a Helm release, a member or its PVC.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Name {
     pub(crate) word: String,
@@ -47,12 +50,17 @@ pub(crate) struct Name {
     #[expect(clippy::struct_field_names, reason = "the word without its kind")]
     pub(crate) name: WorkloadName,
     ordinal: Option<u32>,
+    /// Whether its command also works on a PVC that belongs to no member.
+    pub(super) may_be_standalone: bool,
 }
 
 fn kind_of(word: &str) -> Option<Kind> {
     let word = word.to_lowercase();
     if KINDS.contains(&word.as_str()) {
         return Some(Kind::StatefulSet);
+    }
+    if CLAIM_KINDS.contains(&word.as_str()) {
+        return Some(Kind::Claim);
     }
     POD_KINDS.contains(&word.as_str()).then_some(Kind::Pod)
 }
@@ -114,12 +122,26 @@ impl Name {
             kind,
             name: name.into(),
             ordinal,
+            may_be_standalone: false,
         })
+    }
+
+    /// The same name for a command that also takes a PVC without a StatefulSet.
+    pub(crate) fn or_claim(self) -> Self {
+        Self {
+            may_be_standalone: true,
+            ..self
+        }
+    }
+
+    /// The PVC that it names.
+    pub(crate) fn claim(&self) -> Option<&str> {
+        (self.kind == Some(Kind::Claim)).then_some(self.name.as_str())
     }
 
     /// Whether its form alone shows that it names a member.
     pub(crate) fn is_member(&self) -> bool {
-        self.kind == Some(Kind::Pod) || self.ordinal.is_some()
+        matches!(self.kind, Some(Kind::Pod | Kind::Claim)) || self.ordinal.is_some()
     }
 
     /// The StatefulSet that it would belong to as the name of a pod, or else the name itself.
@@ -136,6 +158,12 @@ impl Name {
 
     /// Resolves it among the StatefulSets of a namespace; no database if it is unknown.
     pub(crate) fn meaning(&self, sets: &[Workload], wanted: Wanted) -> Result<Meaning, Failure> {
+        if let Some(claim) = self.claim() {
+            let owner = sets
+                .iter()
+                .find_map(|set| Some((set, set.member_of_claim(claim)?.0)));
+            return Ok(owner.map_or_default(|(set, member)| (vec![set.name()], Some(member))));
+        }
         let name = &self.name;
         let is_set = self.kind != Some(Kind::Pod) && sets.iter().any(|set| set.is_called(name));
         let mut owner = None;

@@ -34,6 +34,7 @@ pub(crate) struct Pair {
     /// The user that runs both movers, if not the user of the test.
     pub(crate) user: Option<User>,
     pub(crate) take_ownership: TakeOwnership,
+    pub(crate) keeps_root: bool,
     pub(crate) bytes_per_second: Option<u64>,
     /// Two seconds are enough for the writes of a test.
     pub(crate) write_seconds: u32,
@@ -143,6 +144,7 @@ impl Pair {
             index,
             user: None,
             take_ownership: TakeOwnership::MountPoints,
+            keeps_root: false,
             bytes_per_second: None,
             write_seconds: 2,
         }
@@ -158,6 +160,7 @@ impl Pair {
             sender: Some([127, 0, 0, 1].into()),
             wait_seconds: 20,
             take_ownership: self.take_ownership,
+            keeps_root: self.keeps_root,
         }
     }
 

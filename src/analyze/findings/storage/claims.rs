@@ -6,7 +6,7 @@ use crate::analyze::facts::owners;
 use crate::analyze::facts::state::STARTUP_GRACE_SECONDS;
 use crate::model::{
     Change, Claim, ClaimTemplate, Code, Command, Event, Expansion, Finding, Form, Request,
-    Resource, Severity, StorageClass, Variant, Verb,
+    Resource, Severity, StorageClass, Variant, Verb, Volume, VolumeSource,
 };
 use crate::phrase::{self, text};
 
@@ -133,6 +133,13 @@ fn terminating_finding(
         &pvc.name,
         format!("is terminating and will be deleted{used}"),
     );
+    let rebind = |volume: &Volume| {
+        let source = VolumeSource::Volume(volume.name());
+        ordinal
+            .pod
+            .and_then(|_| older_data::adopt(context, &ordinal.name, source))
+    };
+    let restart = format!("restart {} with a new PVC for that PV", ordinal.name);
     match pvc.volume {
         Some(volume) if volume.is_fenced() => finding
             .why(format!(
@@ -146,11 +153,14 @@ fn terminating_finding(
             ),
         Some(volume) if volume.reclaim_policy == "Delete" => finding
             .why("its data is deleted with it unless the PV's policy is set to Retain first")
-            .next(context.change(Change::RetainVolume(volume.name()))),
-        Some(volume) => finding.why(format!(
-            "pv/{} and its data are kept (reclaim policy Retain)",
-            volume.meta.name
-        )),
+            .next(context.change(Change::RetainVolume(volume.name())))
+            .option(restart, rebind(volume)),
+        Some(volume) => finding
+            .why(format!(
+                "pv/{} and its data are kept (reclaim policy Retain)",
+                volume.meta.name
+            ))
+            .option(restart, rebind(volume)),
         None => finding.why("a deletion cannot be undone"),
     }
 }

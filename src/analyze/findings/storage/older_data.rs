@@ -50,7 +50,10 @@ pub(crate) fn find(
         }
     }
     if !engines::is_generic(engine) {
-        findings.extend(check_unused_claims(context, topology));
+        findings.extend(
+            check_unused_claims(context, topology)
+                .or_else(|| check_unbound_volumes(context, topology)),
+        );
     }
 }
 
@@ -221,40 +224,113 @@ fn check_age_of_data(
     Some(with_choices(context, finding, adoption, created))
 }
 
+/// A database that has started on a volume which was created for it.
+struct FreshStart<'c, 'a> {
+    /// Its primary, or else its first member.
+    member: &'c OrdinalContext<'a>,
+    own: &'c ClaimContext<'a>,
+    /// When that PVC was created.
+    claimed: Timestamp,
+    /// The age of the oldest data of any member, in seconds.
+    oldest: i64,
+}
+
+impl<'c, 'a> FreshStart<'c, 'a> {
+    fn of(context: &'c SetContext<'a>, topology: &Topology) -> Option<Self> {
+        let member = match topology.primaries().next() {
+            Some(primary) => context.ordinal_of(&primary.pod)?,
+            None => context.desired_ordinals().next()?,
+        };
+        let own = member.claims.first()?;
+        let bound = own.claim.filter(|claim| claim.phase == "Bound")?;
+        let claimed = bound.meta.created?;
+        // `migrate` and `adopt` bind a new PVC to a PV that has data already. The age of a
+        // hand-made PV does not show that.
+        let label = retained_for(&bound.meta.namespace, &member.name);
+        let was_moved = context
+            .index
+            .retained_volumes(context.namespace())
+            .iter()
+            .any(|volume| volume.meta.labels.get(RETAINED_LABEL) == Some(&label));
+        if was_moved || bound.is_exchanged || in_use_since(own)? < claimed {
+            return None;
+        }
+
+        let volumes = context
+            .ordinals
+            .iter()
+            .filter_map(|ordinal| in_use_since(ordinal.claims.first()?));
+        let initialised = topology
+            .members
+            .iter()
+            .filter_map(|member| member.initialised);
+        let oldest = age(context, volumes.chain(initialised).min()?);
+        Some(Self {
+            member,
+            own,
+            claimed,
+            oldest,
+        })
+    }
+}
+
+/// Reports an older PV whose `claimRef` was cleared around the time at which this database got a
+/// new one: somebody may have expected the new PVC to bind it.
+fn check_unbound_volumes(context: &SetContext<'_>, topology: &Topology) -> Option<Finding> {
+    if context.index.unbound_volumes.is_empty() {
+        return None;
+    }
+    let FreshStart {
+        member,
+        own,
+        claimed,
+        oldest,
+    } = FreshStart::of(context, topology)?;
+    let is_meant = |volume: &&&Volume| {
+        let cleared = volume
+            .phase_since
+            .map(|since| since.duration_since(claimed).as_secs());
+        context.index.seconds_since(volume.meta.created) > Some(oldest + TOGETHER_SECONDS)
+            && cleared.is_none_or(|seconds| seconds.abs() < NOTICED_SECONDS)
+    };
+    let unbound = context.index.unbound_volumes.iter();
+    let older = unbound
+        .filter(is_meant)
+        .max_by_key(|volume| volume.meta.created)?;
+
+    let predicate = format!(
+        "is unbound, and may have the earlier data of {}",
+        member.name
+    );
+    let finding = Finding::new(
+        severity(context, claimed)?,
+        Code::ClaimUnused,
+        *older,
+        predicate,
+    )
+    .evidence(format!(
+        "it is {} old, pvc/{} only {}",
+        phrase::duration(age(context, older.meta.created?)),
+        own.name,
+        phrase::duration(age(context, claimed))
+    ))
+    .why("a new PVC gets an empty volume unless the old PV fits it: do not delete that PV");
+    let adoption = adopt(context, &member.name, VolumeSource::Volume(older.name()));
+    Some(with_choices(context, finding, adoption, claimed))
+}
+
 /// Reports the newest unused PVC of this database that is older than all its data.
 fn check_unused_claims(context: &SetContext<'_>, topology: &Topology) -> Option<Finding> {
     let unused = context.index.unused_claims(context.namespace());
     if unused.is_empty() || !context.index.has_read(Resource::Pods) {
         return None;
     }
-    let member = match topology.primaries().next() {
-        Some(primary) => context.ordinal_of(&primary.pod)?,
-        None => context.desired_ordinals().next()?,
-    };
-    let own = member.claims.first()?;
-    let bound = own.claim.filter(|claim| claim.phase == "Bound")?;
-    let claimed = bound.meta.created?;
-    // `migrate` and `adopt` bind a new PVC to a PV that has data already. The age of a hand-made PV
-    // does not show that.
-    let label = retained_for(&bound.meta.namespace, &member.name);
-    let was_moved = context
-        .index
-        .retained_volumes(context.namespace())
-        .iter()
-        .any(|volume| volume.meta.labels.get(RETAINED_LABEL) == Some(&label));
-    if was_moved || bound.is_exchanged || in_use_since(own)? < claimed {
-        return None;
-    }
-
-    let volumes = context
-        .ordinals
-        .iter()
-        .filter_map(|ordinal| in_use_since(ordinal.claims.first()?));
-    let initialised = topology
-        .members
-        .iter()
-        .filter_map(|member| member.initialised);
-    let oldest = age(context, volumes.chain(initialised).min()?);
+    let FreshStart {
+        member,
+        own,
+        claimed,
+        oldest,
+    } = FreshStart::of(context, topology)?;
     let is_older = |claim: &Claim| {
         context.index.seconds_since(claim.meta.created) > Some(oldest + TOGETHER_SECONDS)
     };

@@ -87,6 +87,7 @@ impl Debugger<'_> {
                 index: &claim.name,
                 // Without root, other files of other users could be copied, but not restored.
                 take_ownership: TakeOwnership::MountPoints,
+                keeps_root: false,
                 bytes_per_second: None,
             };
             if stage == DebugStage::Restore {

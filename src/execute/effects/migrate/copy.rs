@@ -5,12 +5,12 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use kubectl_stateful_mover::event::{Event, FaultKind, Outcome};
+use kubectl_stateful_mover::event::{Contents, Event, FaultKind, Outcome};
 use kubectl_stateful_mover::request::{Extent, ManifestRequest, PassKind, VERSION};
 use tokio::time::Instant;
 
 use super::owners::take_ownership;
-use super::pods::{Side, VOLUMES_DIR};
+use super::pods::{Side, VOLUMES_DIR, lets_root_write_to_claim};
 use super::{FinalCopy, Migration};
 use crate::cluster::Stopwatch;
 use crate::execute::SendError;
@@ -51,6 +51,7 @@ impl VolumeCopy<'_> {
     /// If copying fails.
     pub(in crate::execute) async fn copy_live(&self) -> Result<(), SendError> {
         self.install_movers().await?;
+        self.require_fit().await?;
         let mut previous: Option<Duration> = None;
         for number in 1_u32.. {
             let description = format!("pass {number}");
@@ -158,6 +159,9 @@ impl VolumeCopy<'_> {
     pub(in crate::execute) async fn copy_final(&self) -> Result<FinalCopy, SendError> {
         let started = Stopwatch::start();
         self.install_movers().await?;
+        if self.migration.relocation.is_offline {
+            self.require_fit().await?;
+        }
 
         let session = Session {
             pass: PassKind::Final,
@@ -176,8 +180,8 @@ impl VolumeCopy<'_> {
         // during a later pass.
         fingerprints.pop();
         for (relocated, fingerprint) in fingerprints {
-            let current = self.fingerprint(relocated).await?;
-            if current.is_none() || current != fingerprint {
+            let (_, current) = self.list(relocated).await?;
+            if Some(current) != fingerprint {
                 let why = format!(
                     "pvc/{} has changed since its final pass",
                     relocated.claim.name
@@ -218,11 +222,27 @@ impl VolumeCopy<'_> {
         )))
     }
 
-    /// Lists an old volume, and returns its fingerprint.
-    async fn fingerprint(
-        &self,
-        relocated: &RelocatedClaim,
-    ) -> Result<Option<String>, SessionError> {
+    /// Refuses a smaller volume that the data would fill. The plan may not have known the usage.
+    async fn require_fit(&self) -> Result<(), SendError> {
+        for relocated in &self.migration.relocation.claims {
+            if relocated.new_bytes() >= relocated.bytes {
+                continue;
+            }
+            let (contents, _) = self.list(relocated).await?;
+            if let Some(objection) = relocated.check_fit(contents.allocated_bytes) {
+                let fix = objection.fix.clone().unwrap_or_default();
+                return Err(SendError::Refused(text!(
+                    "{}; {}",
+                    objection.full_reason(),
+                    fix
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// Lists an old volume, and returns its statistics and its fingerprint.
+    async fn list(&self, relocated: &RelocatedClaim) -> Result<(Contents, String), SessionError> {
         let root = PathBuf::from(format!("{VOLUMES_DIR}/{}", relocated.template));
         let request = ManifestRequest {
             version: VERSION.to_owned(),
@@ -230,14 +250,18 @@ impl VolumeCopy<'_> {
         };
         let mut found = None;
         let on_event = |event: &Event| {
-            if let Event::Manifest { fingerprint, .. } = event {
-                found = Some(fingerprint.clone());
+            if let Event::Manifest {
+                contents,
+                fingerprint,
+            } = event
+            {
+                found = Some((contents.clone(), fingerprint.clone()));
             }
         };
         self.mover(Side::Reader)
             .run("manifest", &request, on_event)
             .await?;
-        Ok(found)
+        found.ok_or_else(|| SessionError::Lost("the mover has sent no list".to_owned()))
     }
 
     async fn install_movers(&self) -> Result<(), SendError> {
@@ -315,6 +339,10 @@ impl VolumeCopy<'_> {
             receiver_address: address,
             index: &relocated.template,
             take_ownership: take_ownership(&set),
+            // No pod proves that the copy may run as root, but such a container gives the volume
+            // its owner at each start.
+            keeps_root: self.migration.relocation.is_absent
+                && lets_root_write_to_claim(&set.json()["spec"]["template"]["spec"]),
             bytes_per_second: self.migration.relocation.bytes_per_second,
         };
         self.mover(Side::Reader)

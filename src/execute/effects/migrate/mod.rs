@@ -136,7 +136,9 @@ impl Migration<'_> {
                 // Only now: the reader may be all that keeps a terminating PVC.
                 self.force_delete_copy_pod(Side::Reader).await?;
                 self.start_member().await?;
-                complete!(self.admit_member());
+                if !self.relocation.is_of_stopped_member() {
+                    complete!(self.admit_member());
+                }
             }
             Stage::SwapBack => complete!(self.rebind_claims(Direction::ToOld)),
             Stage::AwaitMember => self.retain_old_volumes(RetainedData::Unique).await?,

@@ -9,9 +9,11 @@ use super::Migration;
 use super::pods::{Blueprint, Relabelling, Side, VOLUMES_DIR, WORK_DIR};
 use super::volumes::{COPIED_ANNOTATION, STATIC_ANNOTATION};
 use crate::cluster::{ClusterError, Pv, Stored};
+use crate::execute::effects::fence::Fence;
 use crate::execute::effects::labels::PodLabeller;
 use crate::execute::effects::mover::stop_movers_script;
 use crate::execute::effects::pod_template::{self, Origin};
+use crate::execute::effects::spare_images::{attempt_of, lacks_shell, set_attempt};
 use crate::execute::effects::{StageProgress, statefulset};
 use crate::model::{Answer, PodName, Probe, Script};
 use crate::phrase::{Quote, few, name_or_quote, text};
@@ -34,12 +36,6 @@ done"#
     )
 }
 
-/// Whether the container of a copy pod could not start its command.
-fn lacks_shell(pod: &Stored<Pod>) -> bool {
-    let ended = pod.main_container_end();
-    ended.and_then(|end| end.reason.as_deref()) == Some("StartError")
-}
-
 impl Migration<'_> {
     /// Creates the new volumes and the copy pods. Done when the pods run, and the new volumes are
     /// protected from deletion and have only data of this run.
@@ -51,7 +47,8 @@ impl Migration<'_> {
             let old = self.old_claim(relocated).await?;
             if old.is_terminating() {
                 unmountable = Some((&relocated.claim.name, "terminating"));
-            } else if old.phase() == "Lost" && !self.relocation.empty {
+            } else if old.phase() == "Lost" && !self.relocation.empty && !self.relocation.is_absent
+            {
                 unmountable = Some((&relocated.claim.name, "Lost"));
             }
             let pending = self.ensure_copy_claim(relocated, &old).await?;
@@ -64,6 +61,10 @@ impl Migration<'_> {
             return Err(ClusterError::Conflict(format!(
                 "pvc/{name} is {state}: no pod can mount it"
             )));
+        }
+
+        if self.relocation.has_reader(stage) {
+            complete!(self.require_out_of_use());
         }
 
         // Without a reader, the pod on the target node only reserves capacity for the member, and
@@ -88,6 +89,33 @@ impl Migration<'_> {
             };
             if volume.annotation(COPIED_ANNOTATION).is_none() {
                 complete!(self.require_empty(relocated, &volume));
+            }
+        }
+        Ok(StageProgress::Done)
+    }
+
+    /// For a stopped member, done when only the reader can mount the old volumes. A pod that was
+    /// scheduled before the fence may have mounted them.
+    pub(super) async fn require_out_of_use(&self) -> Result<StageProgress, ClusterError> {
+        if !self.relocation.is_of_stopped_member() {
+            return Ok(StageProgress::Done);
+        }
+        let volumes = self.relocation.bound_volumes();
+        let fence = Fence {
+            bindings: self.bindings(),
+            volumes: &volumes,
+        };
+        complete!(fence.require_keepers());
+
+        for pod in self.pods().list().await? {
+            for relocated in &self.relocation.claims {
+                let names = [relocated.claim.name.clone(), relocated.keeper_name()];
+                if let Some(name) = names.iter().find(|name| pod.may_mount(name))
+                    && !self.owns(&pod)
+                {
+                    let why = format!("pod/{} has started with pvc/{name}", pod.name());
+                    return Err(ClusterError::Conflict(why));
+                }
             }
         }
         Ok(StageProgress::Done)
@@ -146,9 +174,11 @@ impl Migration<'_> {
     pub(super) async fn ensure_copy_pod(&self, side: Side) -> Result<Option<String>, ClusterError> {
         let name = side.pod(self.relocation);
         let Some(pod) = self.pods().find(&name).await? else {
-            let manifest = self.copy_pod_manifest(side).await?;
-            self.ownership().create_pod(manifest).await?;
-            return Ok(Some(format!("{name} is starting")));
+            // The writer has found out which image works.
+            let writer = self.copy_pod(Side::Writer).await?;
+            return self
+                .create_copy_pod(side, writer.as_ref().map_or(0, attempt_of))
+                .await;
         };
         self.require_owned(&pod, &format!("pod/{name}"))?;
 
@@ -160,6 +190,10 @@ impl Migration<'_> {
             // A placeholder needs no shell: its volumes were provisioned and mounted before it
             // failed.
             "Failed" if lacks_shell && side == Side::Writer && self.relocation.empty => Ok(None),
+            "Failed" if lacks_shell && attempt_of(&pod) < self.relocation.spare_images.len() => {
+                self.force_delete_copy_pod(side).await?;
+                self.create_copy_pod(side, attempt_of(&pod) + 1).await
+            }
             // A new pod would fail in the same way.
             "Failed" if lacks_shell => Err(ClusterError::Conflict(format!(
                 "{name} does not start: its image has no shell; pass another one with \
@@ -180,6 +214,17 @@ impl Migration<'_> {
                 pod.pending_reason()
             ))),
         }
+    }
+
+    async fn create_copy_pod(
+        &self,
+        side: Side,
+        attempt: usize,
+    ) -> Result<Option<String>, ClusterError> {
+        let mut manifest = self.copy_pod_manifest(side).await?;
+        set_attempt(&mut manifest, &self.relocation.spare_images, attempt);
+        self.ownership().create_pod(manifest).await?;
+        Ok(Some(format!("{} is starting", side.pod(self.relocation))))
     }
 
     /// Finds out how the reader can mount the volumes without locking the running member out of

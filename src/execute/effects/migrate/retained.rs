@@ -458,7 +458,8 @@ pub(in crate::execute) async fn delete_volume(
         let patch = json!({"spec": {"claimRef": {"uid": "released"}}});
         volume = bindings.patch_volume(&volume, patch).await?;
     }
-    if has_provisioner(&volume) {
+    // Without its node, a provisioner fails for ever, and its finalizer would keep the PV.
+    if has_provisioner(&volume) && !orphaned {
         volume = set_reclaim_policy(bindings, &volume, "Delete").await?;
     }
     bindings.delete_keepers(&volume, None).await?;

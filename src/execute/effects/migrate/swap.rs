@@ -58,6 +58,7 @@ impl Migration<'_> {
         if self.relocation.empty {
             return Ok(StageProgress::Done);
         }
+        complete!(self.require_out_of_use());
         if self
             .final_copy
             .is_none_or(|copy| copy.started.was_suspended())

@@ -571,7 +571,11 @@ fn with_volume(set: &Value, volume: &VolumeChange) -> Value {
         .as_array_mut()
         .into_iter()
         .flatten();
-    for template in templates.filter(|template| template["metadata"]["name"] == volume.template) {
+    let is_changed = |template: &&mut Value| {
+        let name = template["metadata"]["name"].as_str();
+        name.is_some_and(|name| volume.covers(name))
+    };
+    for template in templates.filter(is_changed) {
         if let Some(bytes) = volume.bytes {
             template["spec"]["resources"]["requests"]["storage"] = json!(quantity(bytes));
         }

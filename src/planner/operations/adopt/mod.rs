@@ -10,6 +10,7 @@ mod member;
 mod replicas;
 mod steps;
 mod suggestion;
+mod terminating;
 
 use crate::engine_api::data_directory::DataFormat;
 use crate::engines;
@@ -26,6 +27,7 @@ pub use login::login_fix;
 pub(in crate::planner) use replicas::ReplicaUndo;
 pub use replicas::awaits_rebuild;
 pub use suggestion::{check_suggestion, restoring_member};
+pub use terminating::rebind_terminating;
 
 /// A request for an adoption.
 pub struct Adopt {
@@ -39,6 +41,8 @@ pub struct Adopt {
     pub directory: Option<String>,
     /// Whether helper pods may run as root (`--chown`).
     pub may_chown: bool,
+    /// The image of the helper pods (`--helper-image`).
+    pub image: Option<String>,
     /// Names the directory for replaced files. Unlike the ID of a run, it is the same in each plan.
     pub tag: String,
     pub overrides: Overrides,
@@ -50,6 +54,8 @@ pub enum FoundSource {
         uid: Uid,
         /// The pods that use its PVC.
         users: Vec<String>,
+        /// Whether that is one pod, which its controller creates again.
+        can_stop_user: bool,
     },
     Snapshot {
         snapshot: ObjectRef,
@@ -83,6 +89,8 @@ pub struct Planning<'a> {
     /// Whether the data is that of a PVC with the name of the member's.
     was_own: bool,
     users: &'a [String],
+    /// Whether the plans stop the one pod that uses the source.
+    stops_user: bool,
 }
 
 fn refusal(situation: &Situation<'_>, request: &Adopt, objections: Vec<Objection>) -> Refusal {
@@ -117,6 +125,7 @@ impl<'a> Planning<'a> {
         }
 
         let mut users: &[String] = &[];
+        let mut stops_user = false;
         let was_own;
         let source = match found {
             FoundSource::Unusable(why) => {
@@ -130,7 +139,11 @@ impl<'a> Planning<'a> {
                 was_own = *original == Some(claim.name());
                 Source::Snapshot(planned)
             }
-            FoundSource::Volume { uid, users: pods } => {
+            FoundSource::Volume {
+                uid,
+                users: pods,
+                can_stop_user,
+            } => {
                 users = pods;
                 let Some(volume) = snapshot
                     .volumes
@@ -147,6 +160,7 @@ impl<'a> Planning<'a> {
                 if current == Some(volume) {
                     Source::Own
                 } else {
+                    stops_user = *can_stop_user && !pods.is_empty();
                     Source::Volume(volume)
                 }
             }
@@ -162,6 +176,7 @@ impl<'a> Planning<'a> {
             source,
             was_own,
             users,
+            stops_user,
         })
     }
 
@@ -244,7 +259,7 @@ impl<'a> Planning<'a> {
                 }
             }
         }
-        if !users.is_empty() {
+        if !users.is_empty() && !self.stops_user {
             found.push(self.in_use(&users));
         }
         found
@@ -254,7 +269,8 @@ impl<'a> Planning<'a> {
     /// operator. So the fix retains the PV before it stops that user.
     fn in_use(&self, users: &[String]) -> Objection {
         let reason = format!("{} is used by {}", self.request.source, few(users));
-        let stop = "scale its Deployment or StatefulSet to 0, and wait until the pod is deleted";
+        let stop =
+            "stop all users but one of a Deployment or a StatefulSet, or wait until they end";
         let Source::Volume(volume) = self.source else {
             return Rule::InUse.permanent(reason).fix(stop);
         };

@@ -19,7 +19,7 @@ use crate::plan::{
 };
 use crate::planner::parts::downtime::{self, Downtime, Start, Work};
 use crate::planner::parts::draft::Draft;
-use crate::planner::parts::{helper, hold};
+use crate::planner::parts::{helper, hold, images};
 use crate::planner::{Refusal, START_TIMEOUT};
 
 /// The timeout for the volume controller.
@@ -28,7 +28,7 @@ pub(super) const BIND_TIMEOUT: Timeout = Timeout::seconds(120);
 /// Some drivers copy all data of a snapshot before its PVC is bound.
 const RESTORE_TIMEOUT: Timeout = Timeout::seconds(60 * 60);
 
-fn undo_by(effect: Effect) -> Undo {
+pub(super) fn undo_by(effect: Effect) -> Undo {
     Undo::by(effect, AppliedWhen::Idempotent, Vec::new())
 }
 
@@ -105,6 +105,7 @@ impl Planning<'_> {
             steps.extend(self.read(self.claim.name(), &own, START_TIMEOUT));
         }
 
+        plan.notes.extend(self.user_note("until it has been read"));
         plan.summary = Summary::of_result(format!(
             "no file changes, and {member} is not stopped; `adopt` then shows the data, and a \
              second plan"
@@ -129,7 +130,15 @@ impl Planning<'_> {
         let report = match self.source {
             Source::Own => reports.get(&own),
             Source::Volume(volume) => {
-                reports.get(self.local_claim(volume).unwrap_or(&self.keeper(volume)))
+                let of_keeper = reports.get(&self.keeper(volume));
+                of_keeper.or_else(|| {
+                    reports.get(
+                        volume
+                            .keeper
+                            .as_ref()
+                            .or(volume.claim.as_ref().map(|claim| &claim.name))?,
+                    )
+                })
             }
             Source::Snapshot(_) => None,
         };
@@ -163,6 +172,7 @@ impl Planning<'_> {
         );
         plan.summary = self.summary(&files, current.as_ref());
         plan.notes = self.notes(&files, &content);
+        plan.notes.extend(self.user_note("for good"));
         plan.cleanup_notes.extend(self.way_back_note(&plan.id));
         let fenced = self.replicas_to_rebuild();
         let stopped = downtime::stopped(self.situation, member, Returns::Replaced);
@@ -267,6 +277,9 @@ impl Planning<'_> {
 
     /// The PVC through which a pod of this namespace can mount a volume now.
     fn local_claim<'v>(&self, volume: &'v Volume) -> Option<&'v ClaimName> {
+        if self.stops_user {
+            return None;
+        }
         let reference = volume.claim.as_ref()?;
         let mut claims = self.situation.snapshot.claims.iter();
         if !claims.any(|claim| claim.meta.uid == reference.uid && claim.meta.deleting.is_none()) {
@@ -285,8 +298,14 @@ impl Planning<'_> {
             volume: ObjectRef::of(&volume.meta),
             namespace: reference.namespace,
             holder: reference.uid,
+            stops_user: self.stops_user,
         });
-        Step::idempotent(take, undo_by(self.give_back(volume)), BIND_TIMEOUT)
+        let timeout = if self.stops_user {
+            START_TIMEOUT
+        } else {
+            BIND_TIMEOUT
+        };
+        Step::idempotent(take, undo_by(self.give_back(volume)), timeout)
     }
 
     fn give_back(&self, volume: &Volume) -> Effect {
@@ -298,11 +317,7 @@ impl Planning<'_> {
     /// `cleanup` deletes an empty volume without an override, and clients may have written since
     /// the inspection.
     fn require_empty(&self) -> [Step; 2] {
-        let volume = WholeVolume {
-            claim: self.claim.name(),
-            is_read_only: false,
-            as_root: self.request.may_chown,
-        };
+        let volume = self.whole_volume(self.claim.name(), false);
         let description = "check that the replaced database is still empty";
         let check = self.helper(volume, description, REQUIRE_EMPTY.with(&[]));
         let delete = self.delete_helper();
@@ -328,6 +343,18 @@ impl Planning<'_> {
             is_empty,
         });
         Step::idempotent(swap, undo_by(undo), BIND_TIMEOUT)
+    }
+
+    fn whole_volume(&self, claim: ClaimName, is_read_only: bool) -> WholeVolume {
+        let request = self.request;
+        let images = images::choose(self.situation, &request.member, request.image.as_ref());
+        WholeVolume {
+            claim,
+            is_read_only,
+            as_root: request.may_chown,
+            image: images.first,
+            spare_images: images.spare,
+        }
     }
 
     fn helper(&self, volume: WholeVolume, description: &str, operation: Operation) -> Effect {
@@ -360,11 +387,7 @@ impl Planning<'_> {
     }
 
     fn read(&self, claim: ClaimName, shown_as: &str, timeout: Timeout) -> [Step; 2] {
-        let volume = WholeVolume {
-            claim,
-            is_read_only: true,
-            as_root: self.request.may_chown,
-        };
+        let volume = self.whole_volume(claim, true);
         let read = self.helper(
             volume,
             &format!("read {shown_as}"),
@@ -397,11 +420,7 @@ impl Planning<'_> {
         }
 
         let run = |direction: &str, description: &str| {
-            let volume = WholeVolume {
-                claim: claim.clone(),
-                is_read_only: false,
-                as_root: self.request.may_chown,
-            };
+            let volume = self.whole_volume(claim.clone(), false);
             let operation = ARRANGE.with(&[
                 direction,
                 &self.request.tag,
@@ -490,6 +509,15 @@ impl Planning<'_> {
         };
         let age = self.situation.snapshot.taken_at.duration_since(created);
         format!(" ({} old)", duration(age.as_secs().max(0)))
+    }
+
+    /// It does not name the pod: that of a Deployment has another name in each plan.
+    fn user_note(&self, how_long: &str) -> Option<Text> {
+        let note = text!(
+            "the pod that uses {} stops {how_long}; its files outside PVCs are deleted",
+            self.request.source
+        );
+        self.stops_user.then(|| note.essential())
     }
 
     /// Where the adopted data is after an undo, and how to get it again.

@@ -2,7 +2,7 @@
 
 use super::{Adopt, FoundSource, Planning};
 use crate::model::{ClaimName, Namespace, Objection, Overrides, PodName, VolumeSource};
-use crate::plan::ObjectRef;
+use crate::plan::{ObjectRef, RunId};
 use crate::planner::Situation;
 use crate::planner::parts::access;
 use crate::planner::parts::verified::unverified_objection;
@@ -15,6 +15,7 @@ fn plain_request(member: &PodName, source: VolumeSource, namespace: &Namespace) 
         template: None,
         directory: None,
         may_chown: false,
+        image: None,
         tag: String::new(),
         overrides: Overrides::default(),
     }
@@ -51,12 +52,14 @@ pub fn check_suggestion(
     };
 
     let mut users = Vec::new();
+    let mut pods: u32 = 0;
     let mut claims = snapshot.claims.iter();
     if let Some(claim) = claims.find(|claim| claim.phase == "Bound" && volume.belongs_to(claim)) {
         for pod in &snapshot.pods {
             let has_claim = pod.claims.iter().any(|(_, name)| name.0 == claim.meta.name);
             if has_claim && pod.meta.namespace == claim.meta.namespace && !pod.has_ended() {
                 users.push(pod.meta.name.clone());
+                pods += 1;
             }
         }
 
@@ -71,18 +74,22 @@ pub fn check_suggestion(
                 && deployment.replicas > 0
             {
                 users.push(format!("deployment/{}", deployment.meta.name));
+                pods = pods.saturating_add(deployment.replicas);
             }
         }
     }
     let found = FoundSource::Volume {
         uid: volume.meta.uid.clone(),
         users,
+        can_stop_user: pods == 1,
     };
-    let mut all = objections(
-        situation,
-        &plain_request(member, source.clone(), namespace),
-        &found,
-    );
+    let request = plain_request(member, source.clone(), namespace);
+    let rebinding =
+        super::rebind_terminating(situation, &request, RunId(String::new()), snapshot.taken_at);
+    let mut all = match rebinding {
+        Some(planned) => planned.err().map_or_default(|refusal| refusal.objections),
+        None => objections(situation, &request, &found),
+    };
     if !situation.engine.is_verified {
         all.push(unverified_objection(situation.engine));
     }

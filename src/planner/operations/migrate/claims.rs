@@ -63,7 +63,7 @@ pub(super) fn objections(
     };
     if volume.is_replaced {
         objections.extend(check_copyable(situation, volume));
-        objections.extend(check_class(situation, member, volume));
+        objections.extend(check_class(situation, volume, member.is_unpinned()));
     } else if !member.stays {
         objections.extend(check_reattachable(volume));
     }
@@ -72,7 +72,7 @@ pub(super) fn objections(
     objections
 }
 
-fn check_bound(member_volume: &MemberVolume<'_>) -> Vec<Objection> {
+pub(super) fn check_bound(member_volume: &MemberVolume<'_>) -> Vec<Objection> {
     let claim = member_volume.claim;
     let volume = &member_volume.volume;
     let mut objections = Vec::new();
@@ -92,7 +92,10 @@ fn check_bound(member_volume: &MemberVolume<'_>) -> Vec<Objection> {
 }
 
 /// Reasons not to copy a volume.
-fn check_copyable(situation: &Situation<'_>, volume: &MemberVolume<'_>) -> Vec<Objection> {
+pub(super) fn check_copyable(
+    situation: &Situation<'_>,
+    volume: &MemberVolume<'_>,
+) -> Vec<Objection> {
     let claim = volume.claim;
     let name = &claim.meta.name;
     let mut objections = Vec::new();
@@ -153,10 +156,10 @@ fn check_copyable(situation: &Situation<'_>, volume: &MemberVolume<'_>) -> Vec<O
 
 /// Refuses a StorageClass that cannot provision the new volume where it is needed.
 /// <https://kubernetes.io/docs/concepts/storage/storage-classes/#volume-binding-mode>
-fn check_class(
+pub(super) fn check_class(
     situation: &Situation<'_>,
-    member: &MemberVolumes<'_>,
     volume: &MemberVolume<'_>,
+    is_unpinned: bool,
 ) -> Option<Objection> {
     let classes = &situation.snapshot.classes;
     let Some(class) = classes
@@ -175,7 +178,7 @@ fn check_class(
             objection.fix(format!("the classes are {}", list(&names)))
         });
     };
-    if class.waits_for_consumer || member.is_unpinned() {
+    if class.waits_for_consumer || class.follows_first_pod || is_unpinned {
         return None;
     }
 

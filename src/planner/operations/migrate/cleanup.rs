@@ -8,6 +8,7 @@ use crate::analyze::facts::PodState;
 use crate::model::{
     Claim, ClaimName, ClaimReference, Code, Node, NodeName, Objection, ObjectionKind, Overrides,
     Pod, PodName, RETAINED_LABEL, Resource, RetainedData, Rule, SavedCopy, Volume, Workload,
+    retained_for, standalone_claim,
 };
 use crate::phrase::{Text, bytes, count, duration, kubectl, list, text};
 use crate::plan::{
@@ -36,6 +37,8 @@ pub struct Cleanup {
     pub member: Option<PodName>,
     /// Whether the other StatefulSets of the database get a cleanup too.
     pub is_for_each_set: bool,
+    /// Whether the user has named no database (`--all`), and so has no particular volume in mind.
+    pub is_for_all: bool,
     /// The overrides (`--allow`).
     pub overrides: Overrides,
     /// Whether nobody reads the list of volumes (`--yes`). Deleting a volume that may have the only
@@ -67,7 +70,9 @@ fn leftovers_in(situation: &Situation<'_>, set: &Workload) -> Vec<PodName> {
         .iter()
         .filter_map(|node| set.ordinal_of(node.out_of_service_for()?.1));
     let members = of_claims
+        .filter(|ordinal| !set.is_standalone() || *ordinal == 0)
         .chain(of_nodes)
+        .chain(set.is_standalone().then_some(0))
         .sorted()
         .dedup()
         .map(|ordinal| set.pod_name(ordinal));
@@ -187,6 +192,17 @@ pub fn cleanup(
                 ));
                 continue;
             }
+            if request.is_for_all && volume.is_fenced() {
+                notes.push(text!("pv/{} is kept: it is fenced", volume.meta.name));
+                continue;
+            }
+            if let Some(gone) = check_member_exists(situation, request, member, volume) {
+                if request.is_for_all && !request.overrides.allows(gone.rule) {
+                    notes.push(text!("{}; only --allow data-loss deletes it", gone.reason));
+                    continue;
+                }
+                objections.push(gone);
+            }
             objections.extend(check_unused(volume).or_else(|| check_last_copy(situation)));
             if request.is_unattended {
                 objections.extend(check_redundant(situation, member, volume));
@@ -216,9 +232,10 @@ pub fn cleanup(
     };
     let mut confirmations = Vec::new();
     if !contents.is_empty() {
+        let name = &situation.workload.meta.name;
         confirmations.push(Confirmation {
             statement: format!("the data on {} {fate}", count(contents.len(), "volume")),
-            word: situation.workload.meta.name.clone(),
+            word: standalone_claim(name).unwrap_or(name).to_owned(),
             is_about_node_off: false,
         });
     }
@@ -422,6 +439,36 @@ fn check_member(
     )
 }
 
+/// Without its member, nothing shows that the data of a volume exists elsewhere. A user who names a
+/// StatefulSet knows of its removed members.
+fn check_member_exists(
+    situation: &Situation<'_>,
+    request: &Cleanup,
+    member: &PodName,
+    volume: &Volume,
+) -> Option<Objection> {
+    let (snapshot, set) = (situation.snapshot, situation.workload);
+    let exists = if set.is_standalone() {
+        let label = retained_for(situation.namespace(), member);
+        volume.meta.labels.get(RETAINED_LABEL) == Some(&label)
+            && snapshot.volumes_of(set, member).next().is_some()
+    } else {
+        !request.is_for_all || set.has_member(member.as_str())
+    };
+    if exists {
+        return None;
+    }
+    let reason = format!(
+        "pv/{} has data of {member}, whose user is gone",
+        volume.meta.name
+    );
+    Some(
+        Rule::Diverged
+            .permanent(reason)
+            .requirement("its data must be known to exist elsewhere"),
+    )
+}
+
 fn check_unused(volume: &Volume) -> Option<Objection> {
     let reason = format!("pv/{} is {}", volume.meta.name, volume.phase);
     if volume.is_unused() {
@@ -471,7 +518,7 @@ fn check_redundant(
         Rule::Diverged
             .permanent(reason)
             .requirement("its data must be known to exist elsewhere")
-            .fix("check that the database has all data, or back up the volume"),
+            .fix("check that no data is missing, or back up the volume"),
     )
 }
 

@@ -4,8 +4,8 @@
 use super::claims::why_exclusive;
 use super::rebuild::{is_redundant, source_claims, starts_afresh};
 use super::{
-    MemberVolumes, Migrate, MoveSteps, START_TIMEOUT, Strategy, downtime_phase, evict,
-    eviction_phase, health, may_stop, no_other_primary, reattach_notes, restart_notes,
+    MemberVolume, MemberVolumes, Migrate, MoveSteps, START_TIMEOUT, Strategy, downtime_phase,
+    evict, eviction_phase, health, may_stop, no_other_primary, reattach_notes, restart_notes,
     stays_cordoned_note,
 };
 use crate::analyze::facts::Row;
@@ -23,6 +23,7 @@ use crate::planner::operations::scale::up::can_add_replica;
 use crate::planner::parts::downtime::estimate::WhileDown;
 use crate::planner::parts::downtime::{Downtime, Start, Work};
 use crate::planner::parts::fixed_primary::check_other_primary;
+use crate::planner::parts::images::{self, Images};
 use crate::planner::parts::stop::outage_with;
 use crate::planner::parts::{clients, gitops, hold};
 
@@ -33,7 +34,7 @@ pub(super) const API_STAGE_TIMEOUT: Timeout = Timeout::seconds(60);
 pub(super) const PREPARE_TIMEOUT: Timeout = Timeout::seconds(600);
 
 /// Timeout of the copy while the member runs.
-const COPY_TIMEOUT: Timeout = Timeout::seconds(7 * 24 * 60 * 60);
+pub(super) const COPY_TIMEOUT: Timeout = Timeout::seconds(7 * 24 * 60 * 60);
 
 /// The limit of a downtime that clients notice, unless the user sets one.
 const DEFAULT_MAX_DOWNTIME: Timeout = Timeout::seconds(60);
@@ -60,12 +61,15 @@ pub(super) fn plan_copy(
     };
     let summary = if member.is_pending() {
         format!("{pod} is down already, and starts after the copy")
+    } else if member.is_crashing(situation) {
+        format!("{pod} is crashing: the run ends once it is scheduled, and does not wait for it")
     } else {
         outage_with(situation, pod, while_down)
             .unwrap_or_else(|| format!("only {pod} goes down, for the {part} copy and its restart"))
     };
 
     // A whole copy would exceed any default, and the plan announces it.
+    let may_last = may_last || member.is_crashing(situation);
     let default = (!may_last && !relocation.is_offline).then_some(DEFAULT_MAX_DOWNTIME);
     let requested = request.copy.max_downtime_seconds.map(Timeout::seconds);
     let limit = requested.or(default);
@@ -106,7 +110,13 @@ pub(super) fn objections(
                 .fix(text!("let the taint only keep new pods away: {}", soften)),
         );
     }
-    for (node, side) in [(member.node, "source"), (target, "target")] {
+    objections.extend(check_architectures(member.node, target));
+    objections
+}
+
+pub(super) fn check_architectures(source: &Node, target: &Node) -> Vec<Objection> {
+    let mut objections = Vec::new();
+    for (node, side) in [(source, "source"), (target, "target")] {
         let name = &node.meta.name;
         let architecture = node.meta.labels.get("kubernetes.io/arch");
         if !architecture.is_some_and(|word| matches!(word.as_str(), "amd64" | "arm64")) {
@@ -131,44 +141,9 @@ pub(super) fn build_relocation(
     target: &Node,
     request: &Migrate,
 ) -> Relocation {
-    let claims = member.copied().map(|volume| {
-        let template = situation
-            .workload
-            .claim_templates
-            .iter()
-            .find(|template| template.name == volume.template);
-        let sizes = [
-            volume.claim.requested_bytes,
-            volume.volume.capacity_bytes,
-            template.and_then(|template| template.size_bytes),
-        ];
-        let bytes = sizes.into_iter().flatten().max().unwrap_or_default();
-        let change = request
-            .volume
-            .as_ref()
-            .filter(|change| change.template == volume.template);
-        let class = situation
-            .snapshot
-            .classes
-            .iter()
-            .find(|class| Some(&class.meta.name) == volume.class.as_ref());
-        let differs = change.is_some() || volume.class != volume.claim.class;
-        let new = class.filter(|_| differs).map(|class| NewVolume {
-            class: class.meta.name.clone(),
-            bytes: change
-                .and_then(|change| change.bytes.or(volume.claim.requested_bytes))
-                .unwrap_or(bytes),
-            is_retained: class.reclaim_policy == "Retain",
-        });
-        RelocatedClaim {
-            template: volume.template.to_owned(),
-            claim: ObjectRef::of(&volume.claim.meta),
-            volume: ObjectRef::of(&volume.volume.meta),
-            policy: volume.volume.own_reclaim_policy().to_owned(),
-            bytes,
-            new,
-        }
-    });
+    let claims = member
+        .copied()
+        .map(|volume| relocated_claim(situation, volume, request));
     let empty = request.strategy == Strategy::Rebuild;
     let has_exclusive_volume = member
         .copied()
@@ -185,12 +160,22 @@ pub(super) fn build_relocation(
         );
     }
 
+    // A placeholder needs no shell.
+    let images = if empty {
+        Images {
+            first: request.copy.image.clone(),
+            spare: Vec::new(),
+        }
+    } else {
+        images::choose(situation, &member.row.pod, request.copy.image.as_ref())
+    };
     Relocation {
         member: member.row.pod.clone(),
         source: relocation_node(member.node),
         target: relocation_node(target),
         container: situation.server_container().unwrap_or_default(),
-        image: request.copy.image.clone(),
+        image: images.first,
+        spare_images: images.spare,
         claims: claims.collect(),
         bytes_per_second: request.copy.bytes_per_second,
         verify_all: request.copy.verify_all,
@@ -198,7 +183,8 @@ pub(super) fn build_relocation(
         is_offline: !empty
             && (request.strategy == Strategy::Offline
                 || has_exclusive_volume
-                || member.is_pending()),
+                || member.is_pending()
+                || member.is_crashing(situation)),
         is_unpinned: member.is_unpinned(),
         is_on_network: member.is_unpinned() && member.stays_on_network(),
         may_have_diverged: empty && !is_redundant(situation, &member.row.pod),
@@ -208,7 +194,47 @@ pub(super) fn build_relocation(
     }
 }
 
-fn relocation_node(node: &Node) -> RelocationNode {
+pub(super) fn relocated_claim(
+    situation: &Situation<'_>,
+    volume: &MemberVolume<'_>,
+    request: &Migrate,
+) -> RelocatedClaim {
+    let template = situation
+        .workload
+        .claim_templates
+        .iter()
+        .find(|template| template.name == volume.template);
+    let sizes = [
+        volume.claim.requested_bytes,
+        volume.volume.capacity_bytes,
+        template.and_then(|template| template.size_bytes),
+    ];
+    let bytes = sizes.into_iter().flatten().max().unwrap_or_default();
+    let change = request.change_of(volume.template);
+    let class = situation
+        .snapshot
+        .classes
+        .iter()
+        .find(|class| Some(&class.meta.name) == volume.class.as_ref());
+    let differs = change.is_some() || volume.class != volume.claim.class;
+    let new = class.filter(|_| differs).map(|class| NewVolume {
+        class: class.meta.name.clone(),
+        bytes: change
+            .and_then(|change| change.bytes.or(volume.claim.requested_bytes))
+            .unwrap_or(bytes),
+        is_retained: class.reclaim_policy == "Retain",
+    });
+    RelocatedClaim {
+        template: volume.template.to_owned(),
+        claim: ObjectRef::of(&volume.claim.meta),
+        volume: ObjectRef::of(&volume.volume.meta),
+        policy: volume.volume.own_reclaim_policy().to_owned(),
+        bytes,
+        new,
+    }
+}
+
+pub(super) fn relocation_node(node: &Node) -> RelocationNode {
     let architecture = node
         .meta
         .labels
@@ -358,7 +384,8 @@ fn work(
         may_stop: may_stop(situation, member, target, downtime.is_drained()),
         stop: vec![eviction],
         while_down: vec![stopped.with(final_pass).relying_on([replicas]), swap],
-        start: Some(start(situation, member, relocation, starting)),
+        start: (!member.is_crashing(situation))
+            .then(|| start(situation, member, relocation, starting)),
         afterwards: vec![Phase::of([finalize])],
     }
 }
@@ -516,7 +543,7 @@ fn claim_refs(relocation: &Relocation) -> Vec<ObjectRef> {
         .collect()
 }
 
-fn retained_notes(situation: &Situation<'_>, relocation: &Relocation) -> Vec<Text> {
+pub(super) fn retained_notes(situation: &Situation<'_>, relocation: &Relocation) -> Vec<Text> {
     let source = &relocation.source.node.name;
     let place = if relocation.is_unpinned {
         String::new()

@@ -15,6 +15,7 @@ mod out_of_service;
 mod reattach;
 mod rebuild;
 mod recovery;
+mod stopped;
 mod strategy;
 mod switchover;
 mod target;
@@ -45,6 +46,7 @@ use objections::MoveKind;
 pub(in crate::planner) use objections::recheck;
 pub(in crate::planner) use recovery::are_new_volumes_unused;
 pub use recovery::migration_state;
+pub use stopped::ending_users;
 pub use switchover::successor;
 pub(in crate::planner) use unreachable::is_unreachable;
 use volumes::{MemberVolume, MemberVolumes};
@@ -91,6 +93,13 @@ impl Default for Migrate {
     }
 }
 
+impl Migrate {
+    /// The change of the volume with this name in the pod.
+    fn change_of(&self, volume: &str) -> Option<&VolumeChange> {
+        self.volume.as_ref().filter(|change| change.covers(volume))
+    }
+}
+
 /// Plans the migration of a member.
 ///
 /// # Errors
@@ -114,6 +123,15 @@ pub fn migrate(
             objections,
         )
     };
+    if !is_rebuild && !situation.workload.has_member(pod_name.as_str()) {
+        return stopped::plan(situation, pod_name, request, id, now).map_err(|objections| {
+            if situation.workload.is_standalone() {
+                Refusal::new(format!("{}, migrate", situation.display()), objections)
+            } else {
+                refused(objections)
+            }
+        });
+    }
     let member = MemberVolumes::for_request(situation, pod_name, request)
         .map_err(|objection| refused(vec![objection]))?;
     let objections = strategy::objections(&member, request.strategy);
@@ -124,6 +142,7 @@ pub fn migrate(
     let to = target::choose(situation, &member, request.to.as_ref()).map_err(refused)?;
     let mut move_kind = MoveKind {
         is_demoted_first: request.is_demoted_first,
+        is_crashing: member.is_crashing(situation),
         ..MoveKind::of(&member, is_rebuild)
     };
     let downtime = Downtime::of(situation, stopped(situation, &member, move_kind));
@@ -240,7 +259,7 @@ fn stopped(
         stopped.is_primary |= no_other_primary(situation, member).is_some();
         stopped.is_primary &= !move_kind.is_demoted_first;
         // A server whose pod is not ready may still have data to save.
-        stopped.is_working = !move_kind.node_off && !member.is_pending();
+        stopped.is_working = !move_kind.node_off && !member.is_pending() && !move_kind.is_crashing;
     }
     stopped
 }

@@ -4,7 +4,7 @@ use super::{Destination, MemberVolumes, claims, fit, rebuild, switchover, target
 use crate::analyze::facts::PodState;
 use crate::model::{Code, NodeName, Objection, Pod, PodName, Rule};
 use crate::phrase::{kubectl, text};
-use crate::plan::{Check, Goal, Plan, PodIs, Stage};
+use crate::plan::{Check, DowntimeStage, Goal, Plan, PodIs, Stage};
 use crate::planner::Situation;
 use crate::planner::parts::objections::{check_autoscalers, check_not_deleting, check_rollout};
 use crate::planner::parts::owner::{self, Touched};
@@ -22,6 +22,8 @@ pub(super) struct MoveKind {
     pub(super) is_demoted_first: bool,
     /// No node can run it yet: the plan waits for one.
     pub(super) awaits_node: bool,
+    /// The plan does not wait until it is ready.
+    pub(super) is_crashing: bool,
 }
 
 impl MoveKind {
@@ -31,6 +33,7 @@ impl MoveKind {
             is_rebuild,
             is_demoted_first: false,
             awaits_node: false,
+            is_crashing: false,
             node_off: member.is_absent
                 || (!member.node.is_ready() && !is_rebuild && member.reattaches_all()),
         }
@@ -84,7 +87,9 @@ pub(super) fn objections(
         }
         // A pod without a node is deleted, not evicted.
         if !member.is_pending() {
-            objections.extend(check_ready(member).filter(|_| !move_kind.is_rebuild));
+            if !move_kind.is_rebuild && !move_kind.is_crashing {
+                objections.extend(check_ready(member));
+            }
             objections.extend(check_pdbs(situation, member));
         }
     } else if !member.is_absent {
@@ -156,6 +161,7 @@ pub(in crate::planner) fn recheck(
             let move_kind = MoveKind {
                 awaits_node: awaited
                     .any(|check| matches!(check, Check::Pod(_, PodIs::Rescheduled))),
+                is_crashing: plan.first_step_of(DowntimeStage::Start).is_none(),
                 ..MoveKind::of(&member, is_rebuild)
             };
             let mut found = objections(situation, &member, destination, move_kind);

@@ -14,7 +14,7 @@ use crate::planner::parts::downtime::estimate::WhileDown;
 use crate::planner::parts::downtime::{Downtime, Start, Work};
 use crate::planner::parts::hold;
 use crate::planner::parts::stop::outage_with;
-use crate::planner::{START_SECONDS, Situation};
+use crate::planner::{START_SECONDS, START_TIMEOUT, Situation};
 
 /// Timeout for a driver to detach and attach volumes, in seconds.
 const ATTACH_SECONDS: u64 = 600;
@@ -97,7 +97,17 @@ pub(super) fn plan_reattach(
     let mut start = start_reattached(situation, member, sole_candidate);
     start.rules.outage = Some(Outage::Down);
     start.has_rejoined = health::after_move(situation, member);
-    let waiting = node_wait.map(|limit| await_node(situation, member, limit));
+    let is_crashing = member.is_crashing(situation);
+    let mut waiting = node_wait.map(|limit| await_node(situation, member, limit));
+    if is_crashing && waiting.is_none() {
+        let description = format!("wait for {pod_name}, which is crashing, to get another node");
+        let has_node = vec![Check::Pod(member.pod.clone(), PodIs::Rescheduled)];
+        waiting = Some(Phase::of([Step::wait(
+            description,
+            has_node,
+            START_TIMEOUT,
+        )]));
+    }
     let eviction = Phase {
         pause: waiting.as_ref().and_then(|phase| phase.pause),
         ..eviction_phase(situation, member, evict)
@@ -107,7 +117,7 @@ pub(super) fn plan_reattach(
         may_stop: may_stop(situation, member, to, downtime.is_drained()),
         stop: vec![eviction],
         while_down: Vec::from_iter(waiting),
-        start: Some(start),
+        start: (!is_crashing).then_some(start),
         ..Work::default()
     };
 

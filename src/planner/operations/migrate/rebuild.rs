@@ -1,6 +1,7 @@
 //! Plans a rebuild: the member starts with empty volumes on its own node or another one, and
 //! resyncs from the other members.
 
+use super::claims::why_exclusive;
 use super::copy::{
     API_STAGE_TIMEOUT, build_relocation, create_volumes, guard_sources, hold_steps,
     neighbour_notes, relocate, stage_step, undo_by,
@@ -245,7 +246,12 @@ pub(super) fn plan_rebuild(
         helper::steps(pod, &relocation.container, volumes, node, task)
     };
     // The scheduler places the helper pod then, so no other node may have the volumes attached.
-    if relocation.is_on_network && fill.clone.is_some() {
+    // An exclusive volume has no room for both pods.
+    let is_exclusive = member
+        .copied()
+        .any(|volume| why_exclusive(situation, volume).is_some());
+    let has_helper = fill.clone.is_some() || fill.rehearsal.is_some();
+    if (relocation.is_on_network && fill.clone.is_some()) || (is_exclusive && has_helper) {
         prepare.push(helper::delete_placeholder_step(pod));
     }
     prepare.extend(fill.rehearsal.iter().flat_map(in_helper_pod));

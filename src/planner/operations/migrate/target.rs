@@ -17,25 +17,10 @@ pub(super) fn choose<'a>(
         .map_err(|objection| vec![objection])?;
 
     let nodes = &situation.snapshot.nodes;
-    let requested_node = match requested_node {
-        None => None,
-        Some(name) => Some(
-            nodes
-                .iter()
-                .find(|node| node.meta.name == name.0)
-                .ok_or_else(|| {
-                    let names: Vec<String> =
-                        nodes.iter().map(|node| node.meta.name.clone()).collect();
-                    let reason = format!("node/{name} does not exist");
-                    vec![
-                        Rule::Target
-                            .permanent(reason)
-                            .requirement("the target must be a node of this cluster")
-                            .fix(format!("the nodes are {}", list(&names))),
-                    ]
-                })?,
-        ),
-    };
+    let requested_node = requested_node.map(|name| find(situation, name));
+    let requested_node = requested_node
+        .transpose()
+        .map_err(|missing| vec![missing])?;
     if member.reattaches_all() {
         return Ok(Destination::SchedulerChoice(requested_node));
     }
@@ -63,6 +48,17 @@ pub(super) fn choose<'a>(
     emptiest
         .map(Destination::Node)
         .ok_or_else(|| fit::rejected_nodes(situation, member))
+}
+
+/// The node of `--to`.
+pub(super) fn find<'a>(situation: &Situation<'a>, name: &NodeName) -> Result<&'a Node, Objection> {
+    situation.node(name).ok_or_else(|| {
+        let names: Vec<NodeName> = situation.snapshot.nodes.iter().map(Node::name).collect();
+        Rule::Target
+            .permanent(format!("node/{name} does not exist"))
+            .requirement("the target must be a node of this cluster")
+            .fix(format!("the nodes are {}", list(&names)))
+    })
 }
 
 pub(super) fn members_on(situation: &Situation<'_>, node: &Node) -> usize {

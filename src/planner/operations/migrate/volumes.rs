@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use super::{Migrate, Strategy, fit, target};
 use crate::analyze::facts::Row;
+use crate::analyze::is_crashing;
 use crate::model::{
     Attachment, Claim, Code, Meta, Node, NodeName, Objection, Pod, PodName, Resource, Rule,
     Snapshot, Uid, Volume,
@@ -11,6 +12,7 @@ use crate::model::{
 use crate::plan::{Check, ObjectRef, PodIs, Relocation};
 use crate::planner::Situation;
 use crate::planner::parts::access;
+use crate::planner::parts::crash_loop::is_server_down;
 use crate::planner::parts::fence::check_volume_exists;
 
 /// The resources that every migration must be able to read.
@@ -52,7 +54,70 @@ pub(super) struct MemberVolume<'a> {
     pub(super) class: Option<String>,
 }
 
-impl MemberVolume<'_> {
+impl<'a> MemberVolume<'a> {
+    /// The volumes of a member. Those that are pinned to a node are replaced.
+    pub(super) fn all(situation: &Situation<'a>, member: &PodName) -> Result<Vec<Self>, Objection> {
+        let snapshot = situation.snapshot;
+        require_resources(snapshot, &REQUIRED_RESOURCES)?;
+        let set = situation.workload;
+        let mut volumes = Vec::new();
+        for (template, name) in snapshot.own_claims(set, member) {
+            let bound = snapshot.claim_named(set, &name).and_then(|claim| {
+                if let Some(deleted) = stand_in(snapshot, claim) {
+                    return Some((claim, Cow::Owned(deleted)));
+                }
+                let volume = snapshot
+                    .volumes
+                    .iter()
+                    .find(|volume| volume.belongs_to(claim))?;
+                let reference = volume.claim.as_ref()?;
+                if reference.uid != claim.meta.uid && !volume.is_fenced() {
+                    return None;
+                }
+                Some((claim, Cow::Borrowed(volume)))
+            });
+            let Some((claim, volume)) = bound else {
+                let reason = format!("pvc/{name} is not bound to a PV that refers to it");
+                return Err(Rule::Claim
+                    .permanent(reason)
+                    .requirement("PVC and PV must refer to each other"));
+            };
+
+            let pinned_to = situation.pinned_node(&volume);
+            let is_replaced = pinned_to.is_some();
+            let class = claim.class.clone();
+            volumes.push(Self {
+                template,
+                claim,
+                volume,
+                pinned_to,
+                is_replaced,
+                class,
+            });
+        }
+
+        Ok(volumes)
+    }
+
+    /// Replaces it if a request changes it, and chooses the class of its new volume.
+    pub(super) fn apply_request(&mut self, situation: &Situation<'_>, request: &Migrate) {
+        let change = request.change_of(self.template);
+        self.is_replaced |= change.is_some();
+        // A copy keeps its class. An empty volume is like that of a new member.
+        let is_provisionable = has_class(situation.snapshot, self.class.as_ref());
+        let of_template = template_class(situation, self.template)
+            .filter(|_| request.strategy == Strategy::Rebuild || !is_provisionable);
+        self.class = change
+            .and_then(|change| change.class.clone())
+            .or(of_template.filter(|_| self.is_replaced))
+            .or(self.class.take());
+    }
+
+    /// Whether other nodes than the target may be able to use its new volume.
+    pub(super) fn becomes_unpinned(&self) -> bool {
+        self.pinned_to.is_none() || self.class != self.claim.class
+    }
+
     pub(super) fn is_deleted(&self) -> bool {
         self.volume.meta.uid.is_empty()
     }
@@ -91,21 +156,9 @@ impl<'a> MemberVolumes<'a> {
             };
             member.stays = is_absent || (request.may_stay && is_target);
             for volume in &mut member.volumes {
-                let change = request
-                    .volume
-                    .as_ref()
-                    .filter(|change| change.template == volume.template);
-                volume.is_replaced = change.is_some()
-                    || (is_rebuild && node.is_ready())
-                    || (volume.is_replaced && !member.stays);
-                // A copy keeps its class. An empty volume is like that of a new member.
-                let is_provisionable = has_class(situation.snapshot, volume.class.as_ref());
-                let of_template = template_class(situation, volume.template)
-                    .filter(|_| request.strategy == Strategy::Rebuild || !is_provisionable);
-                volume.class = change
-                    .and_then(|change| change.class.clone())
-                    .or(of_template.filter(|_| volume.is_replaced))
-                    .or(volume.class.take());
+                volume.is_replaced =
+                    (is_rebuild && node.is_ready()) || (volume.is_replaced && !member.stays);
+                volume.apply_request(situation, request);
             }
             member
         };
@@ -157,10 +210,7 @@ impl<'a> MemberVolumes<'a> {
 
     /// See [`Relocation::is_unpinned`].
     pub(super) fn is_unpinned(&self) -> bool {
-        self.stays
-            || self
-                .copied()
-                .any(|volume| volume.pinned_to.is_none() || volume.class != volume.claim.class)
+        self.stays || self.copied().any(MemberVolume::becomes_unpinned)
     }
 
     /// Whether none of its volumes is on a node, and the new ones are of the same classes.
@@ -180,6 +230,15 @@ impl<'a> MemberVolumes<'a> {
     /// volumes, or its target.
     pub(super) fn is_pending(&self) -> bool {
         self.row.node.is_none() && !self.is_absent
+    }
+
+    /// Whether its server ends again and again, so that no run can wait until it is ready.
+    pub(super) fn is_crashing(&self, situation: &Situation<'_>) -> bool {
+        let member = &self.row.pod;
+        let server = situation.container_of(member);
+        let pod = situation.pod(member);
+        pod.is_some_and(|pod| is_crashing(situation.snapshot, pod, &server))
+            && is_server_down(situation, member)
     }
 
     fn on_node(
@@ -227,43 +286,7 @@ impl<'a> MemberVolumes<'a> {
             return Err(not_running(format!("{member} is not scheduled on a node")));
         };
 
-        let set = situation.workload;
-        let mut volumes = Vec::new();
-        for (template, name) in snapshot.own_claims(set, member) {
-            let bound = snapshot.claim_named(set, &name).and_then(|claim| {
-                if let Some(deleted) = stand_in(snapshot, claim) {
-                    return Some((claim, Cow::Owned(deleted)));
-                }
-                let volume = snapshot
-                    .volumes
-                    .iter()
-                    .find(|volume| volume.belongs_to(claim))?;
-                let reference = volume.claim.as_ref()?;
-                if reference.uid != claim.meta.uid && !volume.is_fenced() {
-                    return None;
-                }
-                Some((claim, Cow::Borrowed(volume)))
-            });
-            let Some((claim, volume)) = bound else {
-                let reason = format!("pvc/{name} is not bound to a PV that refers to it");
-                return Err(Rule::Claim
-                    .permanent(reason)
-                    .requirement("PVC and PV must refer to each other"));
-            };
-
-            let pinned_to = situation.pinned_node(&volume);
-            let is_replaced = pinned_to.is_some();
-            let class = claim.class.clone();
-            volumes.push(MemberVolume {
-                template,
-                claim,
-                volume,
-                pinned_to,
-                is_replaced,
-                class,
-            });
-        }
-
+        let volumes = MemberVolume::all(situation, member)?;
         Ok(Self {
             row,
             pod,

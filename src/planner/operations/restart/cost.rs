@@ -31,6 +31,7 @@ pub fn cost_of_actions<'p>(
     let account = Account::of(plans.iter().copied());
     let irreversible = match kind {
         _ if actions.contains(&Action::Expand) => "not possible: volumes cannot shrink",
+        _ if has_copy(actions) => "not after a copy; only another migration goes back",
         _ if !has_restart(actions) => return None,
         RestartKind::Migration => "not after a restart; only another migration goes back",
         RestartKind::Rollout | RestartKind::Canary => {
@@ -64,6 +65,12 @@ fn has_restart(actions: &[Action]) -> bool {
         .any(|action| matches!(action, Action::Restart { .. }))
 }
 
+fn has_copy(actions: &[Action]) -> bool {
+    actions
+        .iter()
+        .any(|action| matches!(action, Action::Copy(_)))
+}
+
 fn clients(situation: &Situation<'_>, actions: &[Action]) -> String {
     for action in actions {
         if let Action::Restart { pod, as_primary } = action
@@ -79,6 +86,8 @@ fn clients(situation: &Situation<'_>, actions: &[Action]) -> String {
         .any(|action| matches!(action, Action::Switchover { .. }));
     let clients = if has_switchover {
         "must reconnect; writes pause during a switchover"
+    } else if has_copy(actions) {
+        "a pod that is created meanwhile waits for the copy"
     } else if has_restart(actions) {
         "must reconnect when their member restarts"
     } else {

@@ -67,7 +67,7 @@ pub(in crate::planner) fn replace(
         return Some(downtime.plan(draft, work));
     }
 
-    let description = format!("wait for {member} to be ready and in sync");
+    let description = format!("wait for {member} to be {}", situation.when_back());
     let wait = Step::wait(description, Vec::new(), timeout);
     let mut start = Start {
         is_new: is_deleted,

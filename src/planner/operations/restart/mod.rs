@@ -70,6 +70,8 @@ pub enum Action {
     },
     /// Restore the update strategy.
     Release,
+    /// Copy the volumes of a member that has no pod.
+    Copy(PodName),
     /// Expand the PVCs.
     Expand,
     /// Recreate the StatefulSet with another `volumeClaimTemplate`.
@@ -116,6 +118,7 @@ impl std::fmt::Display for Action {
                 write!(f, "switch over from {from} to the best candidate")
             }
             Self::CreatePod(pod) => write!(f, "start {pod}, which has no pod"),
+            Self::Copy(pod) => write!(f, "copy the volumes of {pod}, which is stopped"),
             Self::Expand => write!(f, "expand the PVCs"),
             Self::Recreate => write!(f, "recreate the StatefulSet"),
             Self::Release => write!(f, "restore the update strategy"),
@@ -467,7 +470,7 @@ pub fn plan_action(
         Action::Freeze => rollout::plan(situation, restart, true, id, now),
         Action::Release => rollout::plan(situation, restart, false, id, now),
         Action::Expand => storage::plan_expansion(situation, restart, id, now)?,
-        Action::Switchover { .. } | Action::Recreate => return None,
+        Action::Switchover { .. } | Action::Copy(_) | Action::Recreate => return None,
     };
     Some(plan.with_step_timeout(restart.rolling.step_timeout))
 }

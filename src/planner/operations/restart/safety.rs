@@ -69,7 +69,7 @@ pub(super) fn check_members(
     restart: &Restart,
     except: Option<&PodName>,
 ) -> Vec<Objection> {
-    let rule = "all members must be ready and in sync first";
+    let rule = &format!("all members must be {} first", situation.when_back());
     let status = situation.command("status", "");
     // A comparison of two members does not show which one is wrong.
     let mut causes = situation.database.causes();

@@ -493,6 +493,11 @@ fn claim_notes(
 ) -> Vec<Text> {
     let reuse = match &removal.stale_volume_reason {
         Some(why) => format!(", but {why}"),
+        None if situation.engine.is_generic() => {
+            "; nothing can show later that its data is still valid, so `scale-up` needs --allow \
+             split-brain to reuse it"
+                .to_owned()
+        }
         None => "; `scale-up` reuses it only if it can catch up".to_owned(),
     };
     let pinned = situation.pinned_node_of(&row.pod);

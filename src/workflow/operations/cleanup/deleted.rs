@@ -1,5 +1,6 @@
 //! The objects that the runs of a deleted StatefulSet have left.
 
+use itertools::Itertools;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Node, PersistentVolume, PersistentVolumeClaim, Pod};
 
@@ -8,7 +9,7 @@ use crate::failure::Failure;
 use crate::model::{
     FENCE_FINALIZER, FENCE_LABEL, HELPER_LABEL, HOLD_FINALIZER, KEEPER_LABEL, Namespace,
     OUT_OF_SERVICE_TAINT, RELOCATION_TAINT, RETAINED_LABEL, WorkloadName, kept_claim,
-    relocation_taint_value, split_ordinal,
+    original_claim, relocation_taint_value, split_ordinal,
 };
 use crate::phrase::{Text, kubectl, text};
 use crate::workflow::hints::release_hint;
@@ -128,6 +129,15 @@ async fn leftovers(
             && is_kept
             && (volume.phase() == "Released" || volume.is_reserved() || kept_claim(claim).is_some())
         {
+            if volume.label(RETAINED_LABEL).is_some() {
+                let claim = original_claim(claim);
+                let cleanup = "stateful cleanup pvc/{} --allow data-loss -n {}";
+                found.push(text!(
+                    "if you no longer need the old data of pvc/{claim}, erase it: {}",
+                    kubectl(cleanup, &[&claim, namespace])
+                ));
+                continue;
+            }
             // A provisioner erases a PV that refers to no existing PVC.
             let mut patch = kubectl(
                 concat!(
@@ -150,5 +160,5 @@ async fn leftovers(
             ));
         }
     }
-    Ok(found)
+    Ok(found.into_iter().unique().collect())
 }

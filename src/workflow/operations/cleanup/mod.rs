@@ -1,15 +1,18 @@
 //! `cleanup`: deletes the old volumes of a StatefulSet, and removes the holds and taints that
 //! runs have left for its members.
 
+mod all;
 mod deleted;
 
 use k8s_openapi::api::core::v1::ConfigMap;
 use serde_json::json;
 
+pub(crate) use self::all::run_for_all;
 use self::deleted::with_leftovers;
-use crate::cluster::{Cluster, RequestMode};
+use crate::cluster::{Cluster, ClusterError, RequestMode};
 use crate::failure::{Failure, FailureKind};
-use crate::model::{Namespace, PodName, Rule, Snapshot, Workload};
+use crate::journal::JournalLocation;
+use crate::model::{Namespace, Rule, Snapshot, Workload};
 use crate::phrase::{kubectl, text};
 use crate::plan::{Run, WorkloadRef};
 use crate::planner::{self, Cleanup};
@@ -18,7 +21,7 @@ use crate::workflow::runner::Runner;
 use crate::workflow::target::{Name, Wanted};
 
 pub(crate) async fn run(runner: Runner<'_>, name: &Name) -> Result<(), Failure> {
-    let target = match runner.find(name, Wanted::Either).await {
+    let target = match runner.find(&name.clone().or_claim(), Wanted::Either).await {
         Err(missing) if missing.kind == FailureKind::Usage => {
             return Err(with_leftovers(missing, &name.stem(), runner).await?);
         }
@@ -33,7 +36,12 @@ pub(crate) async fn run(runner: Runner<'_>, name: &Name) -> Result<(), Failure> 
     };
     let mut outcomes = Vec::new();
     for set in sets {
-        outcomes.push(clean(runner, set, target.member.clone(), !is_one_set).await?);
+        let selection = Cleanup {
+            member: target.member.clone(),
+            is_for_each_set: !is_one_set,
+            ..Cleanup::default()
+        };
+        outcomes.push(clean(runner, set, selection).await?);
     }
 
     if !outcomes.contains(&Outcome::Planned) {
@@ -60,17 +68,18 @@ enum Outcome {
 }
 
 /// Cleans up for one StatefulSet, or for one member.
-async fn clean(
-    runner: Runner<'_>,
-    set: &Workload,
-    member: Option<PodName>,
-    is_for_each_set: bool,
-) -> Result<Outcome, Failure> {
+async fn clean(runner: Runner<'_>, set: &Workload, selection: Cleanup) -> Result<Outcome, Failure> {
     let (name, workload) = (set.name(), WorkloadRef::of(set));
-    if is_terminating(runner.cluster, &workload.namespace).await {
-        let nothing_left = Failure::refused("the namespace is being deleted");
-        return Err(with_leftovers(nothing_left, &name, runner).await?);
+    let mut settings = runner.settings.clone();
+    if is_closed(runner.cluster, &workload.namespace).await {
+        if !set.is_standalone() {
+            let nothing_left = Failure::refused("the namespace is being deleted");
+            return Err(with_leftovers(nothing_left, &name, runner).await?);
+        }
+        // A PV outlasts its namespace, which takes no journal any more.
+        settings.journal = JournalLocation::Local;
     }
+    let runner = runner.with(&settings);
     let reader = runner
         .reader(&workload)
         .with_attachments(true)
@@ -78,8 +87,6 @@ async fn clean(
     let journals = runner.journals(workload).await;
     let found = runner.ensure_no_unfinished_run(&journals, None).await?;
     let request = Cleanup {
-        member,
-        is_for_each_set,
         overrides: runner.settings.overrides(),
         is_unattended: runner.settings.skips_confirmation(),
         debugged: found
@@ -91,6 +98,7 @@ async fn clean(
             .flat_map(Run::abandoned_primaries)
             .cloned()
             .collect(),
+        ..selection
     };
     let build_plan = async || {
         let snapshot = reader.read().await?;
@@ -158,16 +166,15 @@ fn require_no_stale_hold(snapshot: &Snapshot, workload: &WorkloadRef) -> Result<
     Err(Failure::refused(message).hint(text!("{} prints the command that releases it", status)))
 }
 
-/// Whether a namespace is being deleted. It keeps its StatefulSets as long as a pod is held. A dry
-/// run needs no permission to read namespaces.
-async fn is_terminating(cluster: &Cluster, namespace: &Namespace) -> bool {
+/// Whether a namespace is deleted, or about to be. It keeps its StatefulSets as long as a pod is
+/// held. A dry run needs no permission to read namespaces.
+async fn is_closed(cluster: &Cluster, namespace: &Namespace) -> bool {
     let configmaps = cluster
         .namespaced::<ConfigMap>(namespace)
         .with_mode(RequestMode::DryRun);
     let manifest =
         json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "kubectl-stateful"}});
-    configmaps
-        .create(&manifest)
-        .await
-        .is_err_and(|error| error.is_namespace_terminating())
+    configmaps.create(&manifest).await.is_err_and(|error| {
+        error.is_namespace_terminating() || matches!(error, ClusterError::NotFound(_))
+    })
 }

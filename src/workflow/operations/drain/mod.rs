@@ -108,7 +108,8 @@ async fn drain(command: &NodeDrain<'_>) -> Result<(), Failure> {
     let node = &settings.node;
     let earlier = Box::pin(command.resume_unfinished()).await?;
 
-    let snapshot = command.read_objects(true).await?;
+    let mut snapshot = command.read_objects(true).await?;
+    let deployed = read_deployed_on(runner.cluster, &command.scope, &mut snapshot, node).await?;
     let (sets, outline) = Box::pin(command.outline(&snapshot)).await?;
     let other_data = command
         .require_no_other_data(&snapshot)
@@ -118,8 +119,7 @@ async fn drain(command: &NodeDrain<'_>) -> Result<(), Failure> {
     {
         runner.context.ui.warn(&failure.message);
     }
-    for database in read_deployed_on(runner.cluster, &command.scope, snapshot.clone(), node).await?
-    {
+    for database in deployed {
         runner.context.ui.warn(&text!(
             "this database stays on {node}, and is down once its pod is evicted: {}",
             database

@@ -1,10 +1,11 @@
 //! The data on a node that `drain --for-good` does not move.
 
 use super::NodeDrain;
+use crate::analyze::facts::outside::{move_command, moves_off};
 use crate::analyze::{claims_left_on, volumes_on};
 use crate::cluster::Scope;
 use crate::failure::{Failure, FailureKind};
-use crate::model::{Resource, Snapshot};
+use crate::model::{KEEPER_LABEL, Resource, Snapshot};
 use crate::phrase::{kubectl, list, text};
 
 impl NodeDrain<'_> {
@@ -22,21 +23,33 @@ impl NodeDrain<'_> {
             return Err(Failure::new(FailureKind::Unreachable, message));
         }
 
-        let claims: Vec<String> = claims_left_on(snapshot, node)
+        let left = claims_left_on(snapshot, node);
+        if left.is_empty() {
+            return Ok(());
+        }
+        let claims: Vec<String> = left
             .iter()
             .map(|claim| format!("pvc/{} in {}", claim.meta.name, claim.meta.namespace))
             .collect();
-        if claims.is_empty() {
-            return Ok(());
-        }
         let message = format!(
             "{node} keeps local volumes that `drain` does not move: {}",
             list(&claims)
         );
-        Err(Failure::new(FailureKind::Refused, message).hint(
-            "their data is lost with the node: copy it, or give it to a StatefulSet with `adopt`; \
-             delete the PVCs that you do not need",
-        ))
+
+        let mut hints = moves_off(snapshot, node);
+        for claim in left {
+            let mut deployments = snapshot.deployments.iter().flatten();
+            if !deployments.any(|deployment| deployment.mounts(claim))
+                && !claim.meta.labels.contains_key(KEEPER_LABEL)
+            {
+                hints.push(text!("once no pod uses it: {}", move_command(claim)));
+            }
+        }
+        hints.push(
+            "data that stays is lost with the node; delete the PVCs that you do not need".into(),
+        );
+        let failure = Failure::new(FailureKind::Refused, message);
+        Err(hints.into_iter().fold(failure, Failure::hint))
     }
 
     /// Fails if a node that does not come back has data outside the namespace of `-n`.

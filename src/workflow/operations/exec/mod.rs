@@ -35,6 +35,7 @@ pub(crate) async fn run(args: Request, context: &Context) -> Result<(), Failure>
         name,
         sets,
         member: named,
+        ..
     } = target.present()?;
     if named.is_some() && args.replica {
         return Err(Failure::new(

@@ -36,7 +36,8 @@ impl Rolling<'_> {
             )
         } else if let (Action::Recreate, Some(storage)) = (action, &rolling.storage) {
             Some(self.plan_recreation(snapshot, storage).await?)
-        } else if let (Action::Restart { pod, .. }, Some(storage)) = (action, &rolling.storage)
+        } else if let (Action::Restart { pod, .. } | Action::Copy(pod), Some(storage)) =
+            (action, &rolling.storage)
             && rolling.kind == RestartKind::Migration
         {
             let request = &Migrate {

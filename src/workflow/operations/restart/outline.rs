@@ -78,7 +78,7 @@ impl Rolling<'_> {
                 format!(
                     "{} of volume {} to {}",
                     kind.noun(),
-                    storage.volume.template,
+                    phrase::list(&storage.volume.templates()),
                     storage.volume
                 )
             }
@@ -113,7 +113,7 @@ impl Rolling<'_> {
             accepted,
             actions: shown,
             notes: self.notes(snapshot, actions, members)?,
-            background: self.background(members),
+            background: self.background(&situation, members),
             cost,
         })
     }
@@ -161,10 +161,13 @@ impl Rolling<'_> {
         Ok(notes)
     }
 
-    fn background(&self, members: usize) -> Vec<Text> {
+    fn background(&self, situation: &Situation<'_>, members: usize) -> Vec<Text> {
         let mut notes = Vec::new();
         if members > 1 {
-            notes.push("one member is down at a time, and is in sync before the next".into());
+            let back = situation.when_back();
+            notes.push(text!(
+                "one member is down at a time, and is {back} before the next"
+            ));
         }
         if members > 0 && !self.restart.rolling.changes_startup {
             notes.push(UNCHECKED_CONFIGURATION.into());
@@ -271,6 +274,7 @@ fn redundancy_note(situation: &Situation<'_>, action: &Action) -> Option<Text> {
         | Action::Freeze
         | Action::CreatePod(_)
         | Action::Release
+        | Action::Copy(_)
         | Action::Expand
         | Action::Recreate => None,
     }

@@ -10,9 +10,9 @@ use std::time::Duration;
 use crate::analyze::{Criteria, group_by_links, group_by_objects};
 use crate::archive;
 use crate::cluster::{Cluster, Scope};
-use crate::collect::{Logins, not_found_message, select_on_node};
+use crate::collect::{Logins, not_found_message, read_claims_in_use, select_on_node};
 use crate::failure::{Failure, FailureKind};
-use crate::model::{NodeName, Resource, Snapshot, WorkloadName};
+use crate::model::{Namespace, NodeName, Resource, Snapshot, WorkloadName};
 use crate::workflow::context::Context;
 use crate::workflow::settings::Queries;
 use crate::workflow::target::{Name, Wanted, find_all, require_one_namespace};
@@ -50,6 +50,7 @@ pub(crate) async fn run(request: Request, context: &Context) -> Result<(), Failu
         names: request.names.iter().map(|name| name.name.clone()).collect(),
         request,
         cluster: None,
+        namespace: None,
         logins: Logins::default(),
         context,
     };
@@ -93,6 +94,8 @@ struct StatusView<'a> {
     names: Vec<WorkloadName>,
     /// "context prod", once that is known.
     cluster: Option<String>,
+    /// The only namespace that was read from it.
+    namespace: Option<Namespace>,
     logins: Logins,
     context: &'a Context,
 }
@@ -115,7 +118,12 @@ impl StatusView<'_> {
         }
 
         self.cluster = Some(cluster.display().clone());
-        let collected = Box::pin(self.collect(cluster, Draft::OnTerminal)).await?;
+        self.namespace = self.context.namespaces.one(cluster).ok();
+        let mut collected = Box::pin(self.collect(cluster, Draft::OnTerminal)).await?;
+        let lists_volumes = !matches!(self.request.output, Some(Output::Name | Output::Prometheus));
+        if self.is_overview() && lists_volumes && collected.snapshot.skipped.is_empty() {
+            Box::pin(read_claims_in_use(cluster, &mut collected.snapshot)).await;
+        }
         let incomplete = collected
             .snapshot
             .gap(Resource::StatefulSets)

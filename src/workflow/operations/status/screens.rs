@@ -2,10 +2,12 @@
 
 use super::{Output, StatusView};
 use crate::analyze::facts::outside::{self, DeploymentReport};
+use crate::analyze::facts::unused;
 use crate::analyze::report::Report;
 use crate::analyze::{Analysis, deployed_databases, pods_only_operator_hints};
 use crate::failure::{Failure, FailureKind};
-use crate::model::{NodeName, Overrides, Resource, Snapshot, Workload};
+use crate::model::{Known, NodeName, Overrides, Resource, Snapshot, Workload};
+use crate::phrase::text;
 use crate::planner::Situation;
 use crate::planner::drain::{Drain, departures};
 use crate::terminal::Written;
@@ -42,6 +44,7 @@ impl StatusView<'_> {
         if !deployed.is_empty() {
             self.context.ui.status(outside::WAY_OUT);
         }
+        self.show_other_volumes(snapshot);
         // These gaps do not fail the check, and a list does not show their notes.
         if self.request.check && !self.shows_details(snapshot) {
             for gap in snapshot.gaps.iter().filter(|gap| gap.needs_cluster_role()) {
@@ -63,6 +66,45 @@ impl StatusView<'_> {
         Err(Failure::silent(FailureKind::Findings))
     }
 
+    /// The volumes outside StatefulSets that wait for a cordoned node, or that nothing uses.
+    fn show_other_volumes(&self, snapshot: &Snapshot) {
+        let (ui, only) = (&self.context.ui, self.namespace.as_ref());
+        let Some(mut found) = unused::find(snapshot, only) else {
+            return;
+        };
+        let width = match self.request.output {
+            None => Width::Default,
+            Some(Output::Wide) => Width::Wide,
+            Some(Output::Json | Output::Yaml | Output::Name | Output::Prometheus) => return,
+        };
+        for node in snapshot
+            .nodes
+            .iter()
+            .filter(|node| node.unschedulable && node.is_ready())
+        {
+            for advice in outside::moves_off(snapshot, &node.name()) {
+                ui.status(&text!("{} is cordoned; {}", node.meta.name, advice));
+            }
+        }
+        // The screen of a StatefulSet has its own.
+        if let Known::Value(volumes) = &mut found
+            && self.shows_details(snapshot)
+        {
+            volumes.retain(|volume| volume.statefulset.is_none());
+        }
+        ui.print_stderr(&view::unused::render(
+            &found,
+            only,
+            width,
+            &ui.stderr_screen(),
+        ));
+    }
+
+    /// Whether the user has selected no StatefulSets, and so asks about all data.
+    pub(super) fn is_overview(&self) -> bool {
+        self.names.is_empty() && self.request.selector.is_none() && self.request.node.is_none()
+    }
+
     /// The line below a list whose databases were not queried. Otherwise its silence would look
     /// like an all-clear.
     pub(super) fn unqueried_note(&self, snapshot: &Snapshot) -> Option<String> {
@@ -75,8 +117,7 @@ impl StatusView<'_> {
 
     /// The databases in Deployments, unless the user has selected StatefulSets.
     pub(super) fn deployed_databases(&self, snapshot: &Snapshot) -> Vec<DeploymentReport> {
-        if !self.names.is_empty() || self.request.selector.is_some() || self.request.node.is_some()
-        {
+        if !self.is_overview() {
             return Vec::new();
         }
         // A file may have other namespaces.
@@ -180,18 +221,20 @@ impl StatusView<'_> {
             );
             reports.append(&mut sets);
         }
-        let deployments = self.deployed_databases(snapshot);
+        let unused = unused::find(snapshot, self.namespace.as_ref());
+        let others = json::Others {
+            deployments: self.deployed_databases(snapshot),
+            unused_volumes: unused
+                .and_then(|found| found.value().cloned())
+                .unwrap_or_default(),
+        };
         let text = match self.request.output {
-            Some(Output::Json) => {
-                json::json(&reports, &deployments, snapshot.taken_at, &screen.flags)
-                    .map_err(unexpected)?
-            }
-            Some(Output::Yaml) => {
-                json::yaml(&reports, &deployments, snapshot.taken_at, &screen.flags)
-                    .map_err(unexpected)?
-            }
+            Some(Output::Json) => json::json(&reports, &others, snapshot.taken_at, &screen.flags)
+                .map_err(unexpected)?,
+            Some(Output::Yaml) => json::yaml(&reports, &others, snapshot.taken_at, &screen.flags)
+                .map_err(unexpected)?,
             Some(Output::Prometheus) => {
-                view::prometheus::metrics(&reports, &deployments, snapshot.taken_at)
+                view::prometheus::metrics(&reports, &others.deployments, snapshot.taken_at)
             }
             Some(Output::Name) => json::names(&reports),
             Some(Output::Wide) | None => {

@@ -110,8 +110,23 @@ impl Blueprint<'_> {
         let database = pod_template::container(template, relocation.container.as_str())?;
         let member = self.origin.spec();
         let admitted = pod_template::container(member, relocation.container.as_str())?;
-        let (mut pod_context, context) = security_contexts(self.origin, admitted, side);
+        let (mut pod_context, mut context) = security_contexts(self.origin, admitted, side);
+        // Another image would bring another user.
+        if context["runAsUser"].is_null()
+            && pod_context["runAsUser"].is_null()
+            && (relocation.image.is_some() || !relocation.spare_images.is_empty())
+            && let Some(user) = self.origin.user_of(relocation.container.as_str())
+        {
+            context["runAsUser"] = user["uid"].clone();
+            context["runAsGroup"] = user["gid"].clone();
+        }
         if let Relabelling::ToLevel(level) = &self.relabelling {
+            // With a level in its spec, the reader would otherwise need a mount with that context,
+            // which conflicts with the mount of a member that declares none.
+            let declared = [&pod_context, &context].map(|one| one["seLinuxOptions"].is_object());
+            if declared == [false, false] {
+                pod_context["seLinuxChangePolicy"] = json!("Recursive");
+            }
             pod_context["seLinuxOptions"] = json!({"level": level});
         }
 
@@ -156,6 +171,7 @@ impl Blueprint<'_> {
         let mut mounts = Vec::new();
         for relocated in &self.relocation.claims {
             let claim = match side {
+                Side::Reader if self.relocation.is_absent => relocated.keeper_name(),
                 Side::Reader => relocated.claim.name.clone(),
                 Side::Writer => relocated.copy_claim_name(),
             };
@@ -338,7 +354,7 @@ pub(super) fn runs_as_member(origin: Origin<'_>, database: &Value) -> bool {
 }
 
 /// Whether a container may write to a PVC as root, such as an init container that runs `chown`.
-fn lets_root_write_to_claim(spec: &Value) -> bool {
+pub(super) fn lets_root_write_to_claim(spec: &Value) -> bool {
     let is_claim = |mount: &Value| {
         elements(&spec["volumes"]).any(|volume| {
             volume["name"] == mount["name"] && volume["persistentVolumeClaim"].is_object()

@@ -23,6 +23,7 @@ fn relocation() -> Relocation {
         target: node("n2"),
         container: "postgres".into(),
         image: None,
+        spare_images: Vec::new(),
         claims: vec![RelocatedClaim {
             new: None,
             template: "data".to_owned(),

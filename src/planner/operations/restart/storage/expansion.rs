@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 
 use super::fit::own_usage;
-use super::{claim_of, members, orphaned_claims};
+use super::{claims_of, members, orphaned_claims};
 use crate::model::{Claim, Expansion, Objection, PodName, Resource, Rule, Verdict};
 use crate::phrase::{bytes, kubectl, quantity, text};
 use crate::plan::{
@@ -19,7 +19,7 @@ const EXPANSION_SECONDS: u64 = 900;
 fn member_claims<'a>(situation: &Situation<'a>, storage: &StorageChange) -> Vec<&'a Claim> {
     members(situation)
         .iter()
-        .filter_map(|member| claim_of(situation, storage, member))
+        .flat_map(|member| claims_of(situation, storage, member))
         .collect()
 }
 
@@ -255,7 +255,7 @@ pub(in crate::planner) fn needs_remount(
     storage: &StorageChange,
     member: &PodName,
 ) -> bool {
-    claim_of(situation, storage, member).is_some_and(|claim| {
+    claims_of(situation, storage, member).iter().any(|claim| {
         matches!(claim.expansion(), Expansion::AwaitsNode { .. }) && is_mounted(situation, claim)
     })
 }

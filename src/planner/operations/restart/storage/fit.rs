@@ -1,13 +1,8 @@
 //! Whether the data of a volume fits into a new one.
 
-use crate::model::{Answer, Claim, Objection, Probe, Rule, VolumeUsage};
-use crate::phrase::{bytes, quantity};
+use crate::model::{Answer, Claim, Objection, Probe, VolumeUsage};
 use crate::plan::{RelocatedClaim, Relocation};
 use crate::planner::Situation;
-
-/// How much of a smaller volume the data may fill. The file system needs some of it, and `status`
-/// warns from 85%.
-const MAX_PERCENT: u64 = 75;
 
 /// The usage of a PVC, unless it is a directory on a larger disk, whose usage the kubelet reports
 /// instead.
@@ -34,7 +29,10 @@ pub fn usage_probe(
     relocation: &Relocation,
     relocated: &RelocatedClaim,
 ) -> Option<Probe> {
-    if relocated.new.is_none() || reported_bytes(situation, relocated).is_some() {
+    if relocation.is_absent
+        || relocated.new.is_none()
+        || reported_bytes(situation, relocated).is_some()
+    {
         return None;
     }
 
@@ -82,43 +80,13 @@ fn measured_bytes(answer: &Answer) -> Option<u64> {
     sum.checked_mul(1024)
 }
 
-/// Refuses a new volume that is too small for the data. `answer` is that of [`usage_probe`].
+/// Refuses a new volume that is too small for the data. `answer` is that of [`usage_probe`]. If
+/// neither that nor the kubelet tells the usage, the copy measures it before it begins.
 pub fn check_fit(
     situation: &Situation<'_>,
     relocated: &RelocatedClaim,
     answer: Option<&Answer>,
 ) -> Option<Objection> {
-    let name = &relocated.claim.name;
-    let size = relocated.new.as_ref()?.bytes;
-    let percent = if size < relocated.bytes {
-        MAX_PERCENT
-    } else {
-        100
-    };
-    let rule = format!("the data may fill {percent}% of {}", bytes(size));
-    let Some(used) = reported_bytes(situation, relocated).or_else(|| measured_bytes(answer?))
-    else {
-        if percent == 100 {
-            return None;
-        }
-        let reason = format!("neither the kubelet nor `du` reports the usage of pvc/{name}");
-        return Some(Rule::Fit.unknown(reason).requirement(rule));
-    };
-
-    let needed = (used / percent).saturating_mul(100);
-    let unit = if needed > 1 << 30 { 1 << 30 } else { 1 << 20 };
-    let hint = format!(
-        "pass at least --size {}",
-        quantity(needed.div_ceil(unit).saturating_mul(unit))
-    );
-    if needed <= size {
-        return None;
-    }
-
-    Some(
-        Rule::Fit
-            .permanent(format!("pvc/{name} has {} of data", bytes(used)))
-            .requirement(&rule)
-            .fix(hint),
-    )
+    let used = reported_bytes(situation, relocated).or_else(|| measured_bytes(answer?))?;
+    relocated.check_fit(used)
 }

@@ -8,7 +8,7 @@ mod fit;
 
 use super::{Action, Restart, Schedule};
 use crate::analyze::template_advice;
-use crate::model::{Claim, ClaimTemplate, Objection, PodName, Rule};
+use crate::model::{Claim, Objection, PodName, Rule};
 use crate::phrase::{Text, few, kubectl, list, quantity, text};
 use crate::plan::{RestartKind, StorageChange};
 use crate::planner::Situation;
@@ -20,50 +20,45 @@ pub(in crate::planner) use expansion::{has_grown, is_expanded, needs_remount, pl
 pub(in crate::planner) use fit::own_usage;
 pub use fit::{check_fit, usage_probe};
 
-fn template<'a>(situation: &Situation<'a>, storage: &StorageChange) -> Option<&'a ClaimTemplate> {
-    situation
-        .workload
-        .claim_templates
-        .iter()
-        .find(|template| template.name == storage.volume.template)
+/// For each template that the change applies to, whether it has the new class and size.
+fn templates_met(situation: &Situation<'_>, storage: &StorageChange) -> Vec<bool> {
+    let templates = situation.workload.claim_templates.iter();
+    templates
+        .filter(|template| storage.volume.covers(&template.name))
+        .map(|template| {
+            storage
+                .volume
+                .is_met(template.size_bytes, template.class.as_ref())
+        })
+        .collect()
 }
 
 fn is_template_outdated(situation: &Situation<'_>, storage: &StorageChange) -> bool {
-    template(situation, storage)
-        .is_some_and(|old| !storage.volume.is_met(old.size_bytes, old.class.as_ref()))
+    templates_met(situation, storage).contains(&false)
 }
 
-/// The PVC of an ordinal, if the change applies to its StatefulSet.
-fn claim_of<'a>(
+/// The PVCs of an ordinal that the change applies to.
+fn claims_of<'a>(
     situation: &Situation<'a>,
     storage: &StorageChange,
     member: &PodName,
-) -> Option<&'a Claim> {
+) -> Vec<&'a Claim> {
     let set = situation.set_of(member.as_str());
     if set.name() != storage.set {
-        return None;
+        return Vec::new();
     }
-    let (_, name) = set
-        .claims_of(member)
-        .into_iter()
-        .find(|(volume, _)| *volume == storage.volume.template)?;
-    situation.snapshot.claim_named(set, &name)
+    let own = set.claims_of(member).into_iter();
+    own.filter(|(volume, _)| storage.volume.covers(volume))
+        .filter_map(|(_, name)| situation.snapshot.claim_named(set, &name))
+        .collect()
 }
 
 fn orphaned_claims<'a>(situation: &Situation<'a>, storage: &StorageChange) -> Vec<&'a Claim> {
-    let orphaned = situation
-        .database
-        .orphaned_claims
+    let stopped = situation.snapshot.stopped_members(situation.workload);
+    let claims = stopped
         .iter()
-        .filter_map(|orphan| {
-            claim_of(
-                situation,
-                storage,
-                &situation.workload.pod_name(orphan.ordinal),
-            )
-            .filter(|claim| claim.name() == orphan.claim.name)
-        });
-    orphaned.collect()
+        .flat_map(|member| claims_of(situation, storage, member));
+    claims.collect()
 }
 
 /// The members of the StatefulSet: ready replicas first, from the highest ordinal.
@@ -98,7 +93,8 @@ pub(in crate::planner) fn needs_copy(
     storage: &StorageChange,
     member: &PodName,
 ) -> bool {
-    claim_of(situation, storage, member).is_some_and(|claim| !is_changed(storage, claim))
+    let claims = claims_of(situation, storage, member);
+    claims.iter().any(|claim| !is_changed(storage, claim))
 }
 
 /// The PVCs of the template that do not have the new class and size, orphaned ones included.
@@ -106,7 +102,7 @@ fn unchanged_claims(situation: &Situation<'_>, storage: &StorageChange) -> Vec<S
     let members = members(situation);
     let mut claims: Vec<&Claim> = members
         .iter()
-        .filter_map(|member| claim_of(situation, storage, member))
+        .flat_map(|member| claims_of(situation, storage, member))
         .collect();
     claims.extend(orphaned_claims(situation, storage));
     // The request counts, because a file system without a pod grows only at its next mount.
@@ -123,11 +119,8 @@ fn unchanged_claims(situation: &Situation<'_>, storage: &StorageChange) -> Vec<S
 
 /// What the PVCs and their template have now, as the cluster shows it.
 pub fn storage_state(situation: &Situation<'_>, storage: &StorageChange) -> Text {
-    let has_template = template(situation, storage).is_some_and(|found| {
-        storage
-            .volume
-            .is_met(found.size_bytes, found.class.as_ref())
-    });
+    let met = templates_met(situation, storage);
+    let has_template = !met.is_empty() && !met.contains(&false);
     let template = if has_template {
         " and their template"
     } else {
@@ -150,21 +143,9 @@ pub fn storage_state(situation: &Situation<'_>, storage: &StorageChange) -> Text
     )
 }
 
-/// Without members, a migration would change only the template, and leave all data where it is.
-fn check_nothing_to_copy(situation: &Situation<'_>, storage: &StorageChange) -> Option<Objection> {
-    let unchanged = unchanged_claims(situation, storage);
-    if unchanged.is_empty() {
-        return None;
-    }
-    let reason = format!(
-        "{} has no member, so {} would not be copied",
-        situation.workload.display(),
-        few(&unchanged)
-    );
-    let objection = Rule::NotReady
-        .permanent(reason)
-        .requirement("a volume is copied while its member runs");
-    Some(objection.fix("scale it to its former number of replicas first"))
+/// Whether the PVCs out of range are copied: without replicas, they have all the data.
+fn copies_stopped(situation: &Situation<'_>, kind: RestartKind) -> bool {
+    kind == RestartKind::Migration && situation.workload.replicas == 0
 }
 
 /// Lists the remaining actions; `pod_actions` returns those for the members that must restart.
@@ -186,9 +167,6 @@ pub(in crate::planner) fn outline(
     if is_expansion {
         objections.extend(expansion::objections(situation, storage));
     }
-    if !is_expansion && situation.workload.replicas == 0 {
-        objections.extend(check_nothing_to_copy(situation, storage));
-    }
     if recreates {
         for mut objection in check_recreatable(situation) {
             if is_expansion {
@@ -206,6 +184,10 @@ pub(in crate::planner) fn outline(
     let expands = is_expansion && !expansion::remaining(situation, storage).is_empty();
     let mut actions = if expands {
         vec![Action::Expand]
+    } else if copies_stopped(situation, restart.rolling.kind) {
+        let mut stopped = situation.snapshot.stopped_members(situation.workload);
+        stopped.retain(|member| needs_copy(situation, storage, member));
+        stopped.into_iter().map(Action::Copy).collect()
     } else {
         let schedule = pod_actions()?;
         accepted.extend(schedule.accepted);
@@ -247,7 +229,7 @@ fn other_sets_notes(
         // Of several templates, only the one with the same name has the same files.
         let mut templates = set.claim_templates.iter();
         let counterpart = templates.find(|template| {
-            set.claim_templates.len() == 1 || template.name == storage.volume.template
+            set.claim_templates.len() == 1 || storage.volume.covers(&template.name)
         });
         if let Some(template) = counterpart
             && set.name() != storage.set
@@ -285,6 +267,7 @@ pub fn storage_notes(
     let volume = &storage.volume;
     let is_skipped = |claim: &&Claim| {
         !is_changed(storage, claim)
+            && !copies_stopped(situation, kind)
             && (kind == RestartKind::Migration
                 || expansion::check_claim(situation, storage, claim).is_some())
     };
@@ -327,10 +310,13 @@ pub fn storage_notes(
     let field = match set
         .plain_claims
         .iter()
-        .find(|(name, _)| *name == volume.template)
+        .find(|(name, _)| volume.covers(name))
     {
         Some((_, claim)) => format!("{volume} for pvc/{claim}"),
-        None => format!("{volume} for volumeClaimTemplate {}", volume.template),
+        None => format!(
+            "{volume} for volumeClaimTemplate {}",
+            list(&volume.templates())
+        ),
     };
     notes.push(
         match situation
