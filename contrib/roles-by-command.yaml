@@ -20,6 +20,9 @@ rules:
   - apiGroups: ["autoscaling"]
     resources: [horizontalpodautoscalers]
     verbs: [list]
+  - apiGroups: ["batch"]
+    resources: [cronjobs, jobs]
+    verbs: [list]
   - apiGroups: ["discovery.k8s.io"]
     resources: [endpointslices]
     verbs: [list]
@@ -85,9 +88,6 @@ rules:
     verbs: [list]
   - apiGroups: ["apps"]
     resources: [daemonsets, replicasets]
-    verbs: [list]
-  - apiGroups: ["batch"]
-    resources: [jobs]
     verbs: [list]
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -62,6 +62,7 @@ impl Effect {
             Self::Relocate { stage, relocation } => match stage {
                 Stage::Swap if relocation.empty => Fate::Refills(relocation.member.as_str()),
                 Stage::Swap => Fate::Copies,
+                Stage::SwapBack if relocation.is_of_stopped_member() => Fate::Keeps,
                 Stage::SwapBack => Fate::Rebinds(relocation.member.as_str()),
                 // A new volume is discarded only if the member has never used it.
                 Stage::Discard

@@ -77,7 +77,7 @@ pub fn members(outline: &Outline, screen: &Screen) -> String {
         .map_or_default(|cluster| format!(" ({cluster})"));
     let (members, databases) = (
         count(outline.members().count(), "member"),
-        count(outline.databases.len(), "database"),
+        count(outline.databases.len(), "workload"),
     );
     if outline.databases.is_empty() {
         let scope = match &outline.namespace {
@@ -176,7 +176,7 @@ fn effect_on_clients(worst: Clients) -> &'static str {
         Clients::Reconnect => "reconnect to another member",
         Clients::Wait => "wait in PgBouncer",
         Clients::Switchover => "writes pause briefly",
-        Clients::Restart => "writes pause until a primary has restarted",
+        Clients::Restart => "writes pause until their member has restarted",
         Clients::Unknown => "unknown; requests may fail",
         Clients::Outage => "requests FAIL until the node is uncordoned",
     }
@@ -223,6 +223,14 @@ fn notes(outline: &Outline, flags: &Flags) -> Vec<String> {
     let exchanges = leaving()
         .flat_map(|member| &member.switchover)
         .any(|switchover| switchover.is_exchange);
+    // Each migration is planned when the one before it has taken its place.
+    let moves_several = outline.databases.iter().any(|database| {
+        let moved = database
+            .members
+            .iter()
+            .filter(|member| member.way == Way::Migrate);
+        moved.filter(|member| member.objections.is_empty()).count() > 1
+    });
     let ways = [
         exchanges.then(|| {
             format!("A replica that gives its volumes to the primary gets those on {node}.")
@@ -236,6 +244,8 @@ fn notes(outline: &Outline, flags: &Flags) -> Vec<String> {
         has(Way::Migrate).then(|| {
             format!("Local volumes are copied one member at a time; the old ones stay on {node}.")
         }),
+        moves_several
+            .then(|| "A later member may get another node, to keep them apart.".to_owned()),
     ];
     let migrations = outline
         .plans()

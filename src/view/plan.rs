@@ -9,7 +9,9 @@ use super::{Screen, phases};
 use crate::engines;
 use crate::model::{Command, PodName, Request};
 use crate::phrase::{self, Text, ToText, text};
-use crate::plan::{DownMember, Effect, Goal, Plan, Progress, Run, RunStatus, Step, Undo, When};
+use crate::plan::{
+    DownMember, Effect, Goal, Plan, Progress, Run, RunStatus, Stage, Step, Undo, When,
+};
 
 /// Columns before the text of a step.
 const INDENT: usize = 6;
@@ -556,7 +558,9 @@ fn draw_checks(out: &mut String, step: &Step, screen: &Screen) {
 
 /// A note for each image in these plans that is not the image of a member.
 pub(super) fn image_notes<'p>(plans: impl Iterator<Item = &'p Plan>) -> Vec<String> {
-    let notes = plans.flat_map(|plan| {
+    // The undo of a copy only deletes its pods.
+    let starts_pods = |plan: &&Plan| !plan.is_undo() || plan.stage(Stage::Discard).is_none();
+    let notes = plans.filter(starts_pods).flat_map(|plan| {
         let images = plan.images().into_iter();
         let certain = images.map(|image| format!("helper pods use the image {image}"));
         certain.chain(spare_note(plan))

@@ -380,7 +380,7 @@ fn an_image_without_a_shell_needs_no_flag_and_two_pvcs_take_one_outage() {
     assert_eq!(sums(), kept);
     let output = namespace.changes(&["migrate", "web", "--storage-class", "network", "--yes"]);
     assert_eq!(
-        output.stdout.matches("migrate web-0").count(),
+        output.stdout.matches("web-0 migrated").count(),
         1,
         "{}",
         output.stdout

@@ -227,7 +227,7 @@ fn a_pvc_that_another_pod_uses_is_not_deleted() {
 }
 
 #[test]
-fn a_migration_without_members_is_refused_and_claims_nothing_for_an_orphaned_pvc() {
+fn a_migration_without_members_copies_their_pvcs_and_claims_nothing_for_an_orphaned_pvc() {
     let mut scene = postgres();
     scene.install_mover();
     crate::restart::add_first_revision(&scene, "db");
@@ -237,8 +237,13 @@ fn a_migration_without_members_is_refused_and_claims_nothing_for_an_orphaned_pvc
     scene.patch("statefulsets/db", json!({"spec": {"replicas": 0}}));
 
     let migrate = ["migrate", "db", "--storage-class", "fast", "--yes"];
-    let refused = scene.run(&migrate).expect_exit(4);
-    assert!(refused.contains("has no member"), "{refused:?}");
+    let shown = scene
+        .run(&[&migrate[..4], &["--dry-run"]].concat())
+        .expect_exit(0);
+    for member in ["db-0", "db-1", "db-2"] {
+        let action = format!("copy the volumes of {member}, which is stopped");
+        assert!(shown.contains(&action), "{shown:?}");
+    }
     assert_eq!(scene.changes(), [""; 0]);
 
     let fast = json!({"spec": {"storageClassName": "fast"}});

@@ -260,22 +260,26 @@ fn a_diverged_member_is_found_however_its_finding_is_worded() {
 }
 
 #[test]
-fn a_migration_without_a_shell_asks_for_a_helper_image_before_its_plan() {
-    let mut scene = postgres();
+fn a_migration_without_a_shell_shows_the_default_image_or_the_given_one() {
+    let mut scene = Scene::new("loki", "grafana/loki:3", 1);
     scene.install_mover();
     scene.cluster(|cluster| cluster.make_node("node-4"));
-    scene.exec(|_, call| {
-        if call.args().ends_with(&["sh", "-c", ":"]) {
-            return crate::exec::exits(128, r#"exec: "sh": executable file not found in $PATH"#);
-        }
-        postgres_answer(call, &[])
-    });
-    let refused = scene.run(&["migrate", "db-2", "--dry-run"]).expect_exit(4);
-    assert!(refused.contains("--helper-image busybox"), "{refused:?}");
+    scene.exec(|_, _| crate::exec::exits(128, r#"exec: "sh": executable file not found in $PATH"#));
+    let class = json!({"metadata": {"name": "fast"}, "volumeBindingMode": "WaitForFirstConsumer"});
+    scene.add("storageclasses", class);
+    let migrate = ["migrate", "loki-0", "--storage-class", "fast", "--dry-run"];
+    let shown = scene.run(&migrate).expect_exit(0);
+    assert!(
+        shown.contains("use the image busybox:1.37.0@sha256:"),
+        "{shown:?}"
+    );
     let shown = scene
-        .run(&["migrate", "db-2", "--helper-image", "busybox", "--dry-run"])
+        .run(&[&migrate[..], &["--helper-image", "alpine"]].concat())
         .expect_exit(0);
-    assert!(shown.contains("with the image busybox"), "{shown:?}");
+    assert!(
+        shown.contains("alpine") && !shown.contains("busybox"),
+        "{shown:?}"
+    );
 }
 
 #[test]

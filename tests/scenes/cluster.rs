@@ -61,7 +61,7 @@ const fn cluster_wide(
 
 /// All kinds that the program requests, and those that `kubectl cluster-info dump` requests in
 /// addition.
-static KINDS: [Kind; 26] = [
+static KINDS: [Kind; 27] = [
     namespaced("apps/v1", "controllerrevisions", "", "ControllerRevision"),
     namespaced("apps/v1", "daemonsets", "ds", "DaemonSet"),
     namespaced("apps/v1", "deployments", "deploy", "Deployment"),
@@ -73,6 +73,7 @@ static KINDS: [Kind; 26] = [
         "hpa",
         "HorizontalPodAutoscaler",
     ),
+    namespaced("batch/v1", "cronjobs", "cj", "CronJob"),
     namespaced("batch/v1", "jobs", "", "Job"),
     namespaced("coordination.k8s.io/v1", "leases", "", "Lease"),
     namespaced("discovery.k8s.io/v1", "endpointslices", "", "EndpointSlice"),

@@ -119,7 +119,10 @@ impl Cluster {
                 json!({"event": "listening", "version": "", "port": 1})
             )),
             [_, "manifest"] => {
-                let contents = kubectl_stateful_mover::event::Contents::default();
+                let contents = kubectl_stateful_mover::event::Contents {
+                    allocated_bytes: self.used_bytes,
+                    ..Default::default()
+                };
                 prints(format!(
                     "{}\n",
                     json!({

@@ -153,6 +153,7 @@ mod tenant_owner;
 mod tenant_quote;
 mod tenant_secrets;
 mod traffic;
+mod unused;
 mod upgrades;
 mod vault;
 mod wal_archive;

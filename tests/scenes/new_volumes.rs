@@ -105,12 +105,13 @@ fn a_smaller_volume_needs_room_for_data_that_was_measured() {
             .contains("at least --size 3Gi")
     );
     scene.forbid("get nodes/proxy");
-    assert!(
-        scene
-            .run(&SHRINK)
-            .expect_exit(4)
-            .contains("neither the kubelet nor `du`")
-    );
+    // Only the copy can measure it then.
+    let unmeasured = scene.copy();
+    let member = |scene: &Scene| scene.object("pods/db-0")["metadata"]["uid"].clone();
+    let stopped = unmeasured.run(&SHRINK).expect_exit(5);
+    assert!(stopped.contains("at least --size 3Gi"), "{stopped:?}");
+    assert_eq!(member(&unmeasured), member(&scene));
+
     scene.exec(|_, _| prints("3145728\t/data\n"));
     assert!(
         scene

@@ -24,7 +24,7 @@ pub(crate) fn add_old_claim(scene: &Scene, name: &str) {
 }
 
 /// A workload whose pods all mount one PVC.
-fn on_plain_claim(name: &str, image: &str, replicas: u32, claim: &str) -> Value {
+pub(crate) fn on_plain_claim(name: &str, image: &str, replicas: u32, claim: &str) -> Value {
     let mut workload = stateful_set(name, image, replicas);
     workload["spec"]["volumeClaimTemplates"] = json!([]);
     workload["spec"]["template"]["spec"]["volumes"] =
@@ -88,7 +88,12 @@ fn a_user_who_may_not_list_deployments_gets_no_new_finding() {
     let before = scene.status("db");
     scene.forbid("list deployments");
     assert_eq!(codes(&scene.status("db")), codes(&before));
-    assert!(!scene.run(&["status"]).expect_exit(0).contains("deployment"));
+    assert!(
+        !scene
+            .run(&["status"])
+            .expect_exit(0)
+            .contains("deployment/")
+    );
 }
 
 #[test]

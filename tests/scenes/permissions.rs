@@ -136,8 +136,9 @@ fn status_and_snapshot_need_exactly_the_documented_roles() {
     scene.run(&["status", "db"]).expect_exit(0);
     // Events are only read if something is missing.
     scene.cluster(|cluster| cluster.delete_pod_permanently("db", 2));
-    // Deployments are only read if a PVC has no member.
+    // Deployments, Jobs and CronJobs are only read if a PVC has no member.
     crate::other_data::add_old_claim(&scene, "uploads");
+    scene.run(&["status"]).expect_exit(0);
     // Logs are only read if a container crashes.
     let waiting = json!({"waiting": {"reason": "CrashLoopBackOff"}});
     let crashed = json!({"name": "postgres", "restartCount": 1, "state": waiting});

@@ -384,3 +384,20 @@ fn a_large_random_tree_is_copied_between_two_disks() {
     pair.last().unwrap();
     assert_equal(&pair.source, &pair.target, "two disks");
 }
+
+#[test]
+#[ignore = "needs root"]
+fn without_root_the_top_of_a_volume_keeps_its_owner_only_on_request() {
+    let mut pair = Pair::new();
+    unprivileged(&mut pair);
+    fs::write(pair.source.join("table"), b"saved").unwrap();
+    give(&pair.source);
+    std::os::unix::fs::chown(&pair.target, Some(0), Some(0)).unwrap();
+    fs::set_permissions(&pair.target, fs::Permissions::from_mode(0o777)).unwrap();
+    assert!(pair.last().is_err());
+
+    pair.keeps_root = true;
+    pair.last().unwrap();
+    assert_eq!(fs::read(pair.target.join("table")).unwrap(), b"saved");
+    assert_eq!(fs::metadata(&pair.target).unwrap().uid(), 0);
+}

@@ -1,7 +1,7 @@
 //! `cleanup`
 
 use crate::cli::flags::{ChangeFlags, EngineFlags};
-use crate::failure::{Failure, FailureKind};
+use crate::failure::Failure;
 use crate::workflow::context::Context;
 use crate::workflow::operations::cleanup;
 use crate::workflow::runner;
@@ -23,7 +23,7 @@ use crate::workflow::target::Name;
   kubectl stateful cleanup -A")]
 pub(in crate::cli) struct Args {
     /// The database, a StatefulSet, one of its pods, or pvc/NAME
-    #[arg(value_name = "NAME|POD", num_args = 1..=2)]
+    #[arg(value_name = "NAME|POD", num_args = 1..=2, required_unless_present_any = ["all", "all_namespaces"])]
     names: Vec<String>,
     /// All StatefulSets and PVCs of the namespace; -A implies it
     #[arg(long, conflicts_with = "names")]
@@ -37,12 +37,8 @@ pub(in crate::cli) struct Args {
 pub(super) async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     let settings = args.change.settings(args.engine.queries());
     runner::start(context, &settings, async |runner| {
-        if args.all || (context.namespaces.is_all && args.names.is_empty()) {
-            return cleanup::run_for_all(runner).await;
-        }
         if args.names.is_empty() {
-            let message = "specify a StatefulSet or a PVC, or pass --all or -A";
-            return Err(Failure::new(FailureKind::Usage, message));
+            return cleanup::run_for_all(runner).await;
         }
         cleanup::run(runner, &Name::one(&args.names)?).await
     })

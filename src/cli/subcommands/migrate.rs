@@ -19,10 +19,7 @@ use crate::workflow::runner;
   kubectl stateful migrate db --storage-class fast --size 50Gi
 
   # Move the PVC of a Deployment that is scaled to 0
-  kubectl stateful migrate pvc/grafana
-
-  # Show the plan for moving db-2 to node-4
-  kubectl stateful migrate db-2 --to node-4 --dry-run")]
+  kubectl stateful migrate pvc/grafana --to node-4")]
 pub(in crate::cli) struct Args {
     /// Member to migrate: name of its pod, or NAME/ORDINAL; with --storage-class or --size also a
     /// StatefulSet; or pvc/NAME, for a PVC that no pod uses

@@ -60,7 +60,9 @@ pub(crate) async fn find_source(
 
     // The planner refuses a PV of a namespace that the user has not named.
     let mut users = Vec::new();
-    if !volume.claim_uid().is_empty() && volume.is_claimed_in(namespace) {
+    // Just after an inspection has returned it, a PV in use is not `Bound` yet.
+    let has_claim = !volume.claim_uid().is_empty() && volume.phase() != "Released";
+    if has_claim && volume.is_claimed_in(namespace) {
         users = users_of(cluster, &spec["claimRef"]).await?;
     }
     let staying = users.iter().filter(|pod| !pod.is_terminating());
@@ -271,7 +273,7 @@ impl Adopter<'_> {
             if stops_user {
                 complete!(self.stop_users(former));
             }
-            if !field(former, "uid").is_empty() {
+            if !field(former, "uid").is_empty() && record["phase"] != "Released" {
                 self.require_unused(former).await?;
             }
         }

@@ -62,7 +62,7 @@ const EXEMPTIONS: &[Exemption] = &[
         because: "only root writes to the layer of these images, and the kubelets are asked",
     },
     Exemption {
-        tests: "pg-owner own-pvc",
+        tests: "pg-owner own-pvc life-own-pvc deployment meanwhile",
         from: &[Condition::Restricted],
         because: "only root can change the owner of files",
     },
@@ -82,7 +82,7 @@ const EXEMPTIONS: &[Exemption] = &[
         because: "it keeps journals in another namespace",
     },
     Exemption {
-        tests: "db-loop maria-loop redis-loop db-drain life-* pending",
+        tests: "db-loop maria-loop redis-loop db-drain life-* pending deployment",
         from: &[Condition::Roles],
         because: "it drains the databases of all namespaces",
     },
@@ -106,6 +106,16 @@ const EXEMPTIONS: &[Exemption] = &[
         tests: "other-chart",
         from: &[Condition::Restricted],
         because: "`adopt --chown` runs as root",
+    },
+    Exemption {
+        tests: "adopter",
+        from: &[Condition::Roles],
+        because: "it stops a pod of another namespace",
+    },
+    Exemption {
+        tests: "zero life-prometheus life-no-shell life-own-pvc",
+        from: &[Condition::Quota],
+        because: "it keeps the old volumes of several migrations",
     },
     Exemption {
         tests: "db-tablespace",

@@ -11,7 +11,7 @@ use super::pods::runs_as_member;
 use crate::cluster::{ClusterError, Stored};
 use crate::execute::effects::pod_template::{self, Origin};
 use crate::execute::effects::{elements, statefulset};
-use crate::model::{Answer, Rule, Script, Verdict};
+use crate::model::{Answer, Obstacle, Rule, Script, Verdict};
 use crate::phrase::{Quote, Text, kubectl, list, name_or_quote, text};
 use crate::plan::Relocation;
 
@@ -92,10 +92,8 @@ impl Migration<'_> {
         }
 
         if member.as_ref().is_none_or(|pod| pod.node().is_none()) {
-            let member = &self.relocation.member;
-            return Ok(Verdict::unknown(format!(
-                "the owners of the files are unknown: {member} does not run"
-            )));
+            let why = "the owners of the files are unknown: no pod runs with them";
+            return Ok(Verdict::unknown(why));
         }
 
         let mut verdict = Verdict::Passes;
@@ -129,10 +127,12 @@ impl Migration<'_> {
         let mut found = String::new();
         for mount in mounts {
             let argv = search_command(container, mount);
-            match self
-                .run_in(self.relocation.member.clone(), argv, SEARCH_TIMEOUT)
-                .await
-            {
+            let member = self.relocation.member.clone();
+            let answer = self.run_in(member, argv, SEARCH_TIMEOUT).await;
+            if let Some(obstacle) = Obstacle::of(&answer, &self.relocation.container) {
+                return Err(obstacle.to_string());
+            }
+            match answer {
                 Answer::Ended {
                     exit_code: 0,
                     stdout,

@@ -214,6 +214,9 @@ impl Planning<'_> {
             candidates.retain(|data| data.path != place);
         }
         match candidates[..] {
+            [] if self.format == DataFormat::Files => {
+                Err(Rule::NoData.permanent(format!("{source} has no files")))
+            }
             [] => Err(Rule::NoData.permanent(format!("{source} has no database"))),
             [only] if chosen.is_none() => Ok(only),
             _ => {

@@ -269,8 +269,7 @@ impl<'a> Planning<'a> {
     /// operator. So the fix retains the PV before it stops that user.
     fn in_use(&self, users: &[String]) -> Objection {
         let reason = format!("{} is used by {}", self.request.source, few(users));
-        let stop =
-            "stop all users but one of a Deployment or a StatefulSet, or wait until they end";
+        let stop = "scale their controllers to 0, or wait until those pods have ended";
         let Source::Volume(volume) = self.source else {
             return Rule::InUse.permanent(reason).fix(stop);
         };

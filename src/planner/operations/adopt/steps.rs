@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 
 use super::files::Files;
-use super::{Planning, Source, replicas};
+use super::{Adopt, Planning, Source, replicas};
 use crate::engine_api::data_directory::{
     ARRANGE, DataFormat, INSPECT, REQUIRE_EMPTY, SET_ASIDE, VolumeContent,
 };
@@ -69,7 +69,7 @@ impl Planning<'_> {
         );
 
         let mut steps = Vec::new();
-        let source = request.source.to_string();
+        let source = self.source_name();
         match self.source {
             Source::Own => steps.extend(self.read(self.claim.name(), &source, START_TIMEOUT)),
             Source::Volume(volume) => {
@@ -461,6 +461,7 @@ impl Planning<'_> {
                     self.describe(data)
                 }
                 None if content.closed_by.is_some() => "files that cannot be read".to_owned(),
+                Some(_) | None if self.format == DataFormat::Files => "no files".to_owned(),
                 Some(_) | None => "no database".to_owned(),
             },
             None if self.current.is_some() => "a volume that could not be read".to_owned(),
@@ -477,12 +478,17 @@ impl Planning<'_> {
         } else {
             self.age_clause(adopted)
         };
+        let logins = if self.situation.engine.is_generic() {
+            ""
+        } else {
+            ", and need the passwords of the adopted data"
+        };
         let mut summary = Summary::of_clients(format!(
-            "fail until {} has restarted, and need the passwords of the adopted data",
+            "fail until {} has restarted{logins}",
             self.request.member
         ));
         summary.comparison = Some(Box::new(Comparison {
-            adopted: format!("{source}{age}: {}", self.describe(files.data)),
+            adopted: format!("{}{age}: {}", self.source_name(), self.describe(files.data)),
             replaced: format!(
                 "pvc/{}{}: {replaced}",
                 self.claim.meta.name,
@@ -511,11 +517,22 @@ impl Planning<'_> {
         format!(" ({} old)", duration(age.as_secs().max(0)))
     }
 
+    /// A PVC of another namespace may have the name of the member's.
+    fn source_name(&self) -> String {
+        let Adopt {
+            source, namespace, ..
+        } = self.request;
+        if namespace == self.situation.namespace() || !matches!(source, VolumeSource::Claim(_)) {
+            return source.to_string();
+        }
+        format!("{source} in {namespace}")
+    }
+
     /// It does not name the pod: that of a Deployment has another name in each plan.
     fn user_note(&self, how_long: &str) -> Option<Text> {
         let note = text!(
             "the pod that uses {} stops {how_long}; its files outside PVCs are deleted",
-            self.request.source
+            self.source_name()
         );
         self.stops_user.then(|| note.essential())
     }

@@ -42,7 +42,11 @@ pub(super) fn plan(
         .stopped_members(situation.workload)
         .contains(member)
     {
-        let reason = format!("{member} has neither a pod nor a PVC");
+        let reason = if situation.workload.is_standalone() {
+            format!("{member} does not exist")
+        } else {
+            format!("{member} is not in the range of the StatefulSet, and has no PVC")
+        };
         return Err(one(Rule::Claim.permanent(reason)));
     }
     let mut volumes = MemberVolume::all(situation, member).map_err(one)?;

@@ -144,7 +144,11 @@ async fn drain(command: &NodeDrain<'_>) -> Result<(), Failure> {
     }
 
     // Other pods may have been scheduled on the node before it was cordoned.
-    let snapshot = command.read_objects(true).await?;
+    let deployments = snapshot.deployments;
+    let snapshot = Snapshot {
+        deployments,
+        ..command.read_objects(true).await?
+    };
     require_none(&command.remaining(&snapshot), settings).map_err(|failure| {
         let again = text!("when they can leave, run {} again", command.command_line());
         let mut members = outline

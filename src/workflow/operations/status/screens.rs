@@ -112,7 +112,7 @@ impl StatusView<'_> {
             && !self.shows_details(snapshot)
             && !snapshot.workloads.is_empty();
         let gap = snapshot.gap(Resource::Probes)?;
-        is_list.then(|| format!("databases {}: only their objects were checked", gap.why))
+        is_list.then(|| format!("servers {}: only the objects were checked", gap.why))
     }
 
     /// The databases in Deployments, unless the user has selected StatefulSets.
