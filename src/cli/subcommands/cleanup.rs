@@ -13,14 +13,11 @@ use crate::workflow::target::Name;
   # List the old volumes of db with their contents, ask once, and delete them
   kubectl stateful cleanup db -n shop
 
-  # Only list them
-  kubectl stateful cleanup db --dry-run
-
   # Delete only those of db-1
   kubectl stateful cleanup db-1
 
-  # Delete the old volumes in all namespaces
-  kubectl stateful cleanup -A")]
+  # Only list the old volumes of all namespaces
+  kubectl stateful cleanup -A --dry-run")]
 pub(in crate::cli) struct Args {
     /// The database, a StatefulSet, one of its pods, or pvc/NAME
     #[arg(value_name = "NAME|POD", num_args = 1..=2, required_unless_present_any = ["all", "all_namespaces"])]
