@@ -264,10 +264,10 @@ pub(crate) async fn find_statefulset(
     workload: &WorkloadRef,
 ) -> Result<Option<Workload>, ClusterError> {
     let scope = Scope::One(workload.namespace.clone());
-    let named = format!("metadata.name={}", workload.name.as_str());
+    let selector = format!("metadata.name={}", workload.name.as_str());
     let filter = Filter {
         labels: None,
-        fields: Some(&named),
+        fields: Some(&selector),
     };
     let names = std::slice::from_ref(&workload.name);
     let mut found = Box::pin(read_sets(cluster, &scope, names, filter, Keep::Nothing)).await?;

@@ -514,6 +514,7 @@ pub struct ClaimReference {
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub struct StorageClass {
     /// Identity and annotations.
     pub meta: Meta,

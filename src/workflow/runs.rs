@@ -7,7 +7,7 @@ use itertools::Itertools;
 use crate::cluster::{Cluster, ClusterError, Scope};
 use crate::collect::read_statefulsets;
 use crate::failure::{Failure, FailureKind};
-use crate::journal::{self, JournalLocation, Journals, StoredRuns};
+use crate::journal::{self, JournalError, JournalLocation, Journals, StoredRuns};
 use crate::phrase::{self, kubectl, text};
 use crate::plan::{Run, RunStatus, WorkloadRef};
 use crate::terminal::Ui;
@@ -179,7 +179,7 @@ async fn runs_in_namespace(
     if let Scope::One(own) = scope {
         match journal::standalone_sets(cluster, own, namespace.as_ref()).await {
             Err(ClusterError::Forbidden { .. }) if location == JournalLocation::Local => {}
-            found => workloads.extend(found?),
+            found => workloads.extend(found.map_err(JournalError::Cluster)?),
         }
     }
     let found = journal::list_runs(cluster, &workloads, namespace.as_ref(), location).await?;

@@ -525,7 +525,7 @@ fn closed_output_is_not_an_error() {
         let stderr = outcome.stderr();
         let mut errors = stderr
             .lines()
-            .filter(|line| !line.starts_with("databases "));
+            .filter(|line| !line.starts_with("servers "));
         assert_eq!(
             (outcome.code(), errors.next()),
             (Some(0), None),

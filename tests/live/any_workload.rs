@@ -334,7 +334,10 @@ spec:
       terminationGracePeriodSeconds: 1
       securityContext: {runAsNonRoot: true, runAsUser: 10001, fsGroup: 10001}
       initContainers:
-        - {name: init, image: docker.io/library/busybox:1, imagePullPolicy: Never, command: ['true']}
+        - name: init
+          image: docker.io/library/busybox:1
+          imagePullPolicy: Never
+          command: ['true']
       containers:
         - name: main
           image: docker.io/local/pause:1

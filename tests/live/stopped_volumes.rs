@@ -34,7 +34,8 @@ spec:
         - name: board
           image: docker.io/library/busybox:1
           imagePullPolicy: Never
-          command: [sh, -c, 'trap \"echo stopped >>/data/log; exit\" TERM; while sleep 1; do :; done']
+          command:
+            [sh, -c, 'trap \"echo stopped >>/data/log; exit\" TERM; while sleep 1; do :; done']
           volumeMounts: [{name: storage, mountPath: /data}]
       volumes: [{name: storage, persistentVolumeClaim: {claimName: board}}]
 ";

@@ -20,7 +20,11 @@ use crate::workflow::target::Name;
   kubectl stateful cleanup -A --dry-run")]
 pub(in crate::cli) struct Args {
     /// The database, a StatefulSet, one of its pods, or pvc/NAME
-    #[arg(value_name = "NAME|POD", num_args = 1..=2, required_unless_present_any = ["all", "all_namespaces"])]
+    #[arg(
+        value_name = "NAME|POD",
+        num_args = 1..=2,
+        required_unless_present_any = ["all", "all_namespaces"]
+    )]
     names: Vec<String>,
     /// All StatefulSets and PVCs of the namespace; -A implies it
     #[arg(long, conflicts_with = "names")]
