@@ -1,10 +1,13 @@
 //! The StatefulSet that stands for a PVC without one: see [`crate::model::standalone_claim`].
 
 use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
+use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use serde_json::{Value, json};
 
 use super::{Cluster, ClusterError, Stored, elements};
-use crate::model::{DEFAULT_HELPER_IMAGE, Namespace, standalone_claim, standalone_uid};
+use crate::model::{
+    DEFAULT_HELPER_IMAGE, LABELS_ANNOTATION, Namespace, standalone_claim, standalone_uid,
+};
 
 /// The names of the volume and of the container, which a run must find even if the Deployment
 /// changes.
@@ -37,6 +40,16 @@ impl Cluster {
         template["spec"]["volumes"] =
             json!([{"name": VOLUME, "persistentVolumeClaim": {"claimName": claim}}]);
 
+        // A policy that requires labels has admitted those of the PVC.
+        let claims = self.namespaced::<PersistentVolumeClaim>(namespace);
+        let stored = claims.find(claim).await?;
+        let meta = stored.map_or_default(|stored| stored.json()["metadata"].clone());
+        let labels = meta["labels"].as_object().cloned().unwrap_or_default();
+        if template["metadata"].is_null() {
+            template["metadata"] = json!({"labels": labels});
+        }
+        let configured = meta["annotations"][LABELS_ANNOTATION].as_str();
+
         let uid = standalone_uid(namespace, claim);
         let set = json!({
             "apiVersion": "apps/v1",
@@ -45,7 +58,11 @@ impl Cluster {
                 "namespace": namespace,
                 "name": name,
                 "uid": uid,
-                "annotations": {"kubectl-stateful.io/engine": "generic"},
+                "labels": labels,
+                "annotations": {
+                    "kubectl-stateful.io/engine": "generic",
+                    LABELS_ANNOTATION: configured.unwrap_or_default(),
+                },
             },
             "spec": {
                 "replicas": 0,

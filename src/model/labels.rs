@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use super::{
     Namespace, REVISION_LABEL, Selector, Workload, WorkloadName, is_mesh_switch, is_opt_out,
+    standalone_claim,
 };
 use crate::phrase::{Text, kubectl, text};
 
@@ -20,7 +21,7 @@ pub const MANAGED_BY: &str = "app.kubernetes.io/managed-by";
 pub const MANAGER: &str = "kubectl-stateful";
 
 /// The annotation of a StatefulSet with further labels: `team=payments,tier=gold`.
-const LABELS_ANNOTATION: &str = "kubectl-stateful.io/labels";
+pub const LABELS_ANNOTATION: &str = "kubectl-stateful.io/labels";
 
 /// Replaces a value that would get the object selected. It is not the name of this program: an Argo
 /// CD application that installs its roles may have that name, and would prune the object.
@@ -137,9 +138,13 @@ pub fn created_labels(workload: &Workload, object: CreatedObject<'_>, given: &La
 
 /// What to do if a policy requires a label that the workload does not have.
 pub fn labels_hint(namespace: &Namespace, workload: &WorkloadName) -> Text {
+    let (kind, name) = match standalone_claim(workload.as_str()) {
+        Some(claim) => ("pvc", claim),
+        None => ("statefulset", workload.as_str()),
+    };
     let annotate = kubectl(
-        "annotate statefulset {} -n {} --overwrite {}=KEY=VALUE",
-        &[workload, namespace, &LABELS_ANNOTATION],
+        "annotate {} {} -n {} --overwrite {}=KEY=VALUE",
+        &[&kind, &name, namespace, &LABELS_ANNOTATION],
     );
     text!(
         "if the policy requires labels, list them, separated by commas: {}",

@@ -51,7 +51,9 @@ pub use configuration::{
 pub use contents::{FileKind, LargestFiles};
 pub use finding::{Excerpt, Finding, FindingRef, Form, Remedy, Severity, Source, Wording};
 pub use known::Known;
-pub use labels::{CreatedObject, Labels, MANAGED_BY, MANAGER, created_labels, labels_hint};
+pub use labels::{
+    CreatedObject, LABELS_ANNOTATION, Labels, MANAGED_BY, MANAGER, created_labels, labels_hint,
+};
 pub use limits::{MAX_MEMBERS, Oversized};
 pub use manifest::{
     CLAIM_TEMPLATES, IMMUTABLE_FIELDS, Manifests, RELEASE_ANNOTATION, SetSpec, SetSpecs,

@@ -523,9 +523,7 @@ fn closed_output_is_not_an_error() {
         ]);
         let outcome = home.finish(&mut bash);
         let stderr = outcome.stderr();
-        let mut errors = stderr
-            .lines()
-            .filter(|line| !line.starts_with("servers "));
+        let mut errors = stderr.lines().filter(|line| !line.starts_with("servers "));
         assert_eq!(
             (outcome.code(), errors.next()),
             (Some(0), None),

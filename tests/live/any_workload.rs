@@ -435,3 +435,29 @@ fn a_crashing_member_moves_without_an_override() {
     assert_eq!(data(&namespace), kept);
     proves("a member that fails on its node runs on another one with its data");
 }
+
+#[test]
+fn a_pair_without_roles_needs_no_override_once_its_pdb_lets_one_stop() {
+    require_mover();
+    let namespace = Namespace::new("pair-with-pdb");
+    namespace.start(&plain_set("web", 2, ""), "web", 2);
+    let kept = fill(&namespace);
+    let refusal = namespace.try_job("restart web");
+    assert!(refusal.stderr.contains("unknown-role"), "{refusal:?}");
+
+    namespace.apply(
+        "
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata: {name: web}
+spec: {minAvailable: 1, selector: {matchLabels: {app: web}}}",
+    );
+    namespace.until_field("pdb/web", "{.status.disruptionsAllowed}", "1");
+    namespace.changes(&["restart", "web", "--yes"]);
+    namespace.changes(&["migrate", "web", "--storage-class", "network", "--yes"]);
+    for claim in ["pvc/data-web-0", "pvc/data-web-1"] {
+        namespace.until_field(claim, "{.spec.storageClassName}", "network");
+    }
+    assert_eq!(data(&namespace), kept);
+    proves("both members are restarted and copied in turn");
+}

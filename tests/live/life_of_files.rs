@@ -29,17 +29,14 @@ fn live_through(namespace: &Namespace, busybox: &str) {
         proves(line);
     };
 
-    job("status web --check", &|| ());
+    namespace.stateful(&["status", "web", "--check"]).ok();
     job("restart web", &|| ());
     for line in ["migrate web", "drain NODE --for-good", "drain NODE"] {
         let node = node_of(namespace, "web-0");
         let _uncordoned = node.uncordoned_at_end();
         job(&line.replace("NODE", &node.name), &|| node.uncordon());
     }
-    job(
-        "migrate web --pvc data --storage-class network-sized",
-        &|| (),
-    );
+    job("migrate web --pvc data --storage-class network", &|| ());
     job("resize web --pvc data --size 256Mi", &|| ());
     job("migrate web --pvc data --size 128Mi", &|| ());
 

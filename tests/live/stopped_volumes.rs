@@ -202,7 +202,12 @@ fn adopt_stops_the_former_member_before_its_volume_can_be_deleted() {
     former.start(&plain_set("web", 1, policy), "web", 1);
     let kept = fill(&former);
     let namespace = Namespace::new("adopter");
-    namespace.start(&plain_set("web", 1, ""), "web", 1);
+    let manifest = plain_set("web", 1, "").replace(
+        "          volumeMounts:",
+        "          resources: {requests: {ephemeral-storage: 1M}, limits: {ephemeral-storage: 1P}}
+          volumeMounts:",
+    );
+    namespace.start(&manifest, "web", 1);
 
     let words = [
         "adopt",

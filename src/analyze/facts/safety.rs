@@ -419,8 +419,25 @@ impl SafetyCheck<'_, '_> {
             .count()
     }
 
-    /// Without roles, a quorum of ready pods is required, but does not prove that the member is
-    /// safe to stop.
+    /// Whether a workload that shows no roles states in its PDB that it works without one member.
+    /// The PDB's present count is a rule of its own, for which a run can wait.
+    fn declares_spare_member(&self, ordinal: &OrdinalContext<'_>) -> bool {
+        let set = self.context.workload;
+        let mut pods = self.database.ordinals().filter_map(|one| one.pod);
+        if !engines::is_generic(self.engine) || pods.any(|pod| engines::shows_role(set, pod)) {
+            return false;
+        }
+        match self.context.pdbs_covering(ordinal).as_slice() {
+            // One that also counts other pods says nothing about these.
+            [pdb] if pdb.observed && pdb.expected_pods <= set.replicas => {
+                i64::from(pdb.desired_healthy) < i64::from(set.replicas)
+            }
+            _ => false,
+        }
+    }
+
+    /// Without roles, a quorum of ready pods is required, but only a PDB can tell that the member
+    /// is safe to stop.
     fn check_ready_quorum(
         &self,
         ordinal: &OrdinalContext<'_>,
@@ -429,14 +446,19 @@ impl SafetyCheck<'_, '_> {
     ) {
         let remaining = self.count_other_ready(ordinal);
         let desired = self.database.replicas();
+        let has_spare = self.declares_spare_member(ordinal);
+        let is_only_absence = has_spare && remaining + 1 >= desired;
         if remaining == 0 {
             found.push(self.shortage(Rule::LastCopy.transient("no other member is ready")));
-        } else if remaining * 2 <= desired && !self.context.lacks_pods() {
+        } else if remaining * 2 <= desired && !self.context.lacks_pods() && !is_only_absence {
             let mut reason = format!("only {remaining} of {desired} members would remain ready");
             if !self.topology.has_manual_roles() {
                 reason.push_str(": no majority");
             }
             found.push(self.shortage(Rule::Quorum.transient(reason)));
+        }
+        if has_spare {
+            return;
         }
         let reason = format!("cluster role unknown ({why})");
         found.push(if engines::is_generic(self.engine) {

@@ -216,10 +216,52 @@ fn without_roles_no_pod_is_safe_to_stop() {
     for (case, change, expected) in WITHOUT_ROLES {
         let cluster = TestCluster::with(|cluster| {
             cluster.without_roles();
+            cluster.snapshot.pdbs.clear();
             change(cluster);
         });
         let answers = [cluster.safe(0), cluster.safe(1), cluster.safe(2)];
         assert_eq!(&answers.each_ref().map(String::as_str), expected, "{case}");
+    }
+}
+
+#[test]
+fn a_pdb_speaks_only_for_its_own_members_that_show_no_roles() {
+    let unknown = "unknown roleUnconfirmed";
+    let cases: [(Change, &str); 6] = [
+        (|_| {}, "yes"),
+        (
+            |cluster| cluster.snapshot.pdbs[0].expected_pods = 4,
+            unknown,
+        ),
+        (
+            |cluster| {
+                cluster
+                    .pod(1)
+                    .meta
+                    .labels
+                    .extend(labels(&[("role", "learner")]))
+            },
+            unknown,
+        ),
+        (
+            |cluster| {
+                let hook = labels(&[("kubectl-stateful.io/hook-role", "false")]);
+                cluster.set().meta.annotations.extend(hook);
+            },
+            unknown,
+        ),
+        (|cluster| cluster.not_ready(2), "no quorum"),
+        (
+            |cluster| cluster.snapshot.pdbs = vec![mk_pdb("db", 0)],
+            "no pdb",
+        ),
+    ];
+    for (change, expected) in cases {
+        let cluster = TestCluster::with(|cluster| {
+            cluster.without_roles();
+            change(cluster);
+        });
+        assert_eq!(cluster.safe(0), expected);
     }
 }
 
@@ -313,7 +355,10 @@ fn the_verdict_lists_the_pods_that_are_safe_to_stop() {
             "no pod is safe to stop",
         ),
         (
-            TestCluster::without_roles,
+            |cluster| {
+                cluster.without_roles();
+                cluster.snapshot.pdbs.clear();
+            },
             "unknown which pods are safe to stop: cluster role unknown (no engine recognised)",
         ),
         (

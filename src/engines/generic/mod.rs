@@ -259,6 +259,12 @@ fn step(request: &RemovalRequest<'_>, effect: Effect, undo: Undo) -> Step {
     request.when_safe(Step::idempotent(effect, undo, DRAIN_TIMEOUT))
 }
 
+/// Whether a hook or a label stands for the role of a pod, even if its value is not understood.
+pub fn shows_role(workload: &Workload, pod: &Pod) -> bool {
+    let has_label = |label: &&str| pod.meta.labels.contains_key(*label);
+    workload.meta.annotations.contains_key(hooks::ROLE) || ROLE_LABELS.iter().any(has_label)
+}
+
 /// Reads the role from a pod's labels.
 fn role(pod: &Pod) -> Known<Role> {
     let labelled = ROLE_LABELS

@@ -506,7 +506,7 @@ fn manifest(
         HelperVolumes::Replacements | HelperVolumes::Whole(_)
     );
     if is_beside_member {
-        container["resources"]["requests"] = json!({"cpu": "10m", "memory": "64Mi"});
+        container["resources"] = resources_beside(&container["resources"]);
     }
 
     let mut fields = POD_FIELDS.to_vec();
@@ -597,10 +597,28 @@ fn mount_whole_volume(spec: &mut Value, volume: &WholeVolume) {
     }
 }
 
+/// The resources of a helper beside a container that has `original`. Kubernetes turns a limit
+/// without a request into one, which for a GPU or a disk no node may be able to meet. Huge pages
+/// stay, because a server that is configured for them crashes without.
+fn resources_beside(original: &Value) -> Value {
+    let mut limits = original["limits"].as_object().cloned().unwrap_or_default();
+    limits.retain(|name, _| name == "cpu" || name == "memory" || name.starts_with("hugepages-"));
+    json!({"requests": {"cpu": "10m", "memory": "64Mi"}, "limits": limits})
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::plan::{BoundVolume, ObjectRef, Operation, Process};
+
+    #[test]
+    fn a_helper_beside_its_member_asks_for_no_disk_and_no_device() {
+        let limits = json!({"memory": "1Gi", "ephemeral-storage": "512G", "nvidia.com/gpu": 1});
+        assert_eq!(
+            resources_beside(&json!({"limits": limits}))["limits"],
+            json!({"memory": "1Gi"})
+        );
+    }
 
     #[test]
     fn a_failed_helper_pod_is_created_again_and_a_succeeded_one_is_not() {

@@ -7,7 +7,7 @@ use crate::model::{
     Autoscaler, Change, ClaimPolicy, Code, Command, Finding, Needs, Pdb, Resource, Severity,
     Subject, Topology,
 };
-use crate::phrase;
+use crate::{engines, phrase};
 
 /// The label of autoscalers that KEDA created, with the name of their `ScaledObject`.
 const KEDA_LABEL: &str = "scaledobject.keda.sh/name";
@@ -15,7 +15,7 @@ const KEDA_LABEL: &str = "scaledobject.keda.sh/name";
 /// In a conflict, an older change of the replicas would have been reverted.
 const RECENT_RESCALE_SECONDS: i64 = 15 * 60;
 
-pub(crate) fn find(context: &SetContext<'_>, findings: &mut Vec<Finding>) {
+pub(crate) fn find(context: &SetContext<'_>, engine: &str, findings: &mut Vec<Finding>) {
     if !context.index.has_read(Resource::Pdbs) {
         return;
     }
@@ -28,7 +28,16 @@ pub(crate) fn find(context: &SetContext<'_>, findings: &mut Vec<Finding>) {
             "has no PodDisruptionBudget",
         )
         .why("draining two nodes at once takes down two members at once");
-        findings.push(finding.next(create_pdb_command(context)));
+        let command = create_pdb_command(context);
+        // Without an engine, the PDB is taken as the user's word, so it is no plain advice.
+        findings.push(if engines::is_generic(engine) {
+            finding.option(
+                "only if the others work without any one member, create one",
+                command,
+            )
+        } else {
+            finding.next(command)
+        });
     }
     let is_pod_starting = context
         .desired_ordinals()
