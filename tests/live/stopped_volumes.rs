@@ -257,3 +257,27 @@ fn a_terminating_pvc_is_replaced_by_the_printed_command() {
     sh(&namespace, "touch /data/new");
     proves("the member has a new PVC with its own volume");
 }
+
+#[test]
+fn a_node_with_only_a_kept_volume_is_free_after_the_printed_cleanup() {
+    require_mover();
+    let namespace = Namespace::new("kept-on-node");
+    namespace.start(&plain_set("web", 1, ""), "web", 1);
+    let kept = fill(&namespace);
+    let first = namespace.volume_of("data-web-0");
+    let first_node = Node::new(&node_of_volume(&first));
+    namespace.changes(&["migrate", "web-0", "--yes"]);
+    first_node.uncordon();
+    let node = Node::new(&node_of_volume(&namespace.volume_of("data-web-0")));
+    let _uncordoned = node.uncordoned_at_end();
+    namespace.changes(&["adopt", "web", "--from", &format!("pv/{first}"), "--yes"]);
+
+    let drain = ["drain", &node.name, "--for-good", "--yes"];
+    let refusal = namespace.stateful(&drain);
+    assert_eq!(refusal.code, 4, "{}", refusal.combined());
+    // The replaced volume may have newer files.
+    let cleanup = command_with(&refusal.stderr, "cleanup");
+    namespace.type_line(&format!("{cleanup} --allow data-loss"));
+    namespace.changes(&drain);
+    assert_eq!(data(&namespace), kept);
+}

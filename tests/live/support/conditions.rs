@@ -82,7 +82,7 @@ const EXEMPTIONS: &[Exemption] = &[
         because: "it keeps journals in another namespace",
     },
     Exemption {
-        tests: "db-loop maria-loop redis-loop db-drain life-* pending deployment",
+        tests: "db-loop maria-loop redis-loop db-drain life-* pending deployment kept-on-node",
         from: &[Condition::Roles],
         because: "it drains the databases of all namespaces",
     },

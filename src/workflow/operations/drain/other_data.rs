@@ -39,10 +39,16 @@ impl NodeDrain<'_> {
         let mut hints = moves_off(snapshot, node);
         for claim in left {
             let mut deployments = snapshot.deployments.iter().flatten();
-            if !deployments.any(|deployment| deployment.mounts(claim))
-                && !claim.meta.labels.contains_key(KEEPER_LABEL)
-            {
-                hints.push(text!("once no pod uses it: {}", move_command(claim)));
+            let hint = if claim.meta.labels.contains_key(KEEPER_LABEL) {
+                let cleanup = kubectl("stateful cleanup --all -n {}", &[&claim.meta.namespace]);
+                text!("{} deletes the old volumes that runs have kept", cleanup)
+            } else if deployments.any(|deployment| deployment.mounts(claim)) {
+                continue;
+            } else {
+                text!("once no pod uses it: {}", move_command(claim))
+            };
+            if !hints.contains(&hint) {
+                hints.push(hint);
             }
         }
         hints.push(

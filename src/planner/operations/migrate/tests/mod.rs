@@ -330,6 +330,7 @@ fn an_unknown_role_can_be_overridden_only_without_a_known_engine() {
     let unknown = |engine: &'static str| {
         cluster(|cluster| {
             cluster.without_roles();
+            cluster.snapshot.pdbs.clear();
             cluster.engine = engine;
         })
     };
