@@ -239,7 +239,7 @@ fn a_pdb_speaks_only_for_its_own_members_that_show_no_roles() {
                     .pod(1)
                     .meta
                     .labels
-                    .extend(labels(&[("role", "learner")]))
+                    .extend(labels(&[("role", "learner")]));
             },
             unknown,
         ),
