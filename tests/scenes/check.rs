@@ -264,7 +264,7 @@ fn a_migration_without_a_shell_shows_the_default_image_or_the_given_one() {
     let mut scene = Scene::new("loki", "grafana/loki:3", 1);
     scene.install_mover();
     scene.cluster(|cluster| cluster.make_node("node-4"));
-    scene.exec(|_, _| crate::exec::exits(128, r#"exec: "sh": executable file not found in $PATH"#));
+    scene.cluster(|cluster| cluster.survey = Some(""));
     let class = json!({"metadata": {"name": "fast"}, "volumeBindingMode": "WaitForFirstConsumer"});
     scene.add("storageclasses", class);
     let migrate = ["migrate", "loki-0", "--storage-class", "fast", "--dry-run"];

@@ -103,6 +103,9 @@ fn a_migration_is_undone_if_the_pdb_no_longer_allows_the_eviction() {
         "poddisruptionbudgets",
         json!({"metadata": {"name": "db"}, "spec": spec}),
     );
+    // Without any sign of roles, the PDB would also be the evidence that the member may stop.
+    let label = json!({"metadata": {"labels": {"role": "other"}}});
+    scene.cluster(|cluster| cluster.change("pods/db-1", label));
     let output = scene
         .run(&[&MIGRATE[..], &["--evict-timeout", "1s"]].concat())
         .expect_exit(5);

@@ -106,11 +106,14 @@ fn a_smaller_volume_needs_room_for_data_that_was_measured() {
     );
     scene.forbid("get nodes/proxy");
     // Only the copy can measure it then.
-    let unmeasured = scene.copy();
     let member = |scene: &Scene| scene.object("pods/db-0")["metadata"]["uid"].clone();
+    let unmeasured = with_fast_class();
+    unmeasured.cluster(|cluster| cluster.used_bytes = 1600 << 20);
+    unmeasured.forbid("get nodes/proxy");
+    let before = member(&unmeasured);
     let stopped = unmeasured.run(&SHRINK).expect_exit(5);
     assert!(stopped.contains("at least --size 3Gi"), "{stopped:?}");
-    assert_eq!(member(&unmeasured), member(&scene));
+    assert_eq!(member(&unmeasured), before);
 
     scene.exec(|_, _| prints("3145728\t/data\n"));
     assert!(

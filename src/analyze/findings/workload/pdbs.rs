@@ -21,23 +21,18 @@ pub(crate) fn find(context: &SetContext<'_>, engine: &str, findings: &mut Vec<Fi
     }
     let pdbs = context.pdbs();
     if pdbs.is_empty() && context.workload.replicas > 1 && !has_pdb_for_role(context) {
+        let mut why = "draining two nodes at once takes down two members at once".to_owned();
+        // Without an engine, the PDB is taken as the user's word for that.
+        if engines::is_generic(engine) {
+            why.push_str("; create one only if the others work without any one member");
+        }
         let finding = Finding::new(
             Severity::Note,
             Code::PdbMissing,
             context.workload,
             "has no PodDisruptionBudget",
-        )
-        .why("draining two nodes at once takes down two members at once");
-        let command = create_pdb_command(context);
-        // Without an engine, the PDB is taken as the user's word, so it is no plain advice.
-        findings.push(if engines::is_generic(engine) {
-            finding.option(
-                "only if the others work without any one member, create one",
-                command,
-            )
-        } else {
-            finding.next(command)
-        });
+        );
+        findings.push(finding.why(why).next(create_pdb_command(context)));
     }
     let is_pod_starting = context
         .desired_ordinals()
