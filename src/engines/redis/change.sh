@@ -46,18 +46,22 @@ find_writable_config() { find_config && [ -w "${file%/*}" ] && [ -w "$file" ]; }
 # would win over new ones, and a server does not start with a module in both places.
 # https://github.com/redis/redis/issues/14178
 edit_config() {
-  keeps_line=$1 new_line=${2-}
+  # The script of a killed run may still wait for the same change of role as that of `resume`.
+  keeps_line=$1 new_line=${2-} edited=$file.$$.new
   {
-    cp -p "$file" "$file.new" && {
+    cp -p "$file" "$edited" && {
       while read -r line || [ -n "$line" ]; do
-        if "$keeps_line" "$line"; then printf '%s\n' "$line" || failed; fi
+        if "$keeps_line" "$line"; then printf '%s\n' "$line" || { rm -f "$edited"; failed; }; fi
       done
       if [ -n "$new_line" ]; then printf '%s\n' "$new_line"; fi
-    } <"$file" >"$file.new" && {
+    } <"$file" >"$edited" && {
       # Outside the volume, a later time would be reported as an edit that a new pod loses.
-      is_on_volume "$file" || touch -r "$file" "$file.new"
-    } && sync "$file.new" && mv "$file.new" "$file"
-  } || failed "cannot write $file"
+      is_on_volume "$file" || touch -r "$file" "$edited"
+    } && sync "$edited" && mv "$edited" "$file"
+  } || {
+    rm -f "$edited"
+    failed "cannot write $file"
+  }
 }
 names_no_master() {
   case ${1%%[[:space:]]*} in [Rr][Ee][Pp][Ll][Ii][Cc][Aa][Oo][Ff] | [Ss][Ll][Aa][Vv][Ee][Oo][Ff]) return 1 ;; esac

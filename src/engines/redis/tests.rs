@@ -687,3 +687,25 @@ fn incomplete_output_is_unknown() {
         }
     }
 }
+
+#[test]
+fn scripts_that_save_a_role_at_the_same_time_leave_a_whole_file() {
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("redis.conf");
+    std::fs::write(&file, "port 6379\nreplicaof old 6379\n").unwrap();
+    let script = concat!(
+        "pong=PONG server_kind=none file=$0; failed() { exit 1; }; is_on_volume() { :; }\n",
+        include_str!("change.sh"),
+        "for _ in $(seq 30); do edit_config names_no_master; done"
+    );
+    let start = |_| {
+        let mut shell = std::process::Command::new("sh");
+        shell.args(["-c", script]).arg(&file).spawn().unwrap()
+    };
+    let shells: Vec<_> = (0..3).map(start).collect();
+    for mut shell in shells {
+        assert!(shell.wait().unwrap().success());
+    }
+    assert_eq!(std::fs::read_to_string(&file).unwrap(), "port 6379\n");
+    assert_eq!(std::fs::read_dir(directory.path()).unwrap().count(), 1);
+}
