@@ -49,12 +49,12 @@ edit_config() {
   # The script of a killed run may still wait for the same change of role as that of `resume`.
   keeps_line=$1 new_line=${2-} edited=$file.$$.new
   {
-    cp -p "$file" "$edited" && {
+    cp -p "$file" "$edited" && (
       while read -r line || [ -n "$line" ]; do
-        if "$keeps_line" "$line"; then printf '%s\n' "$line" || { rm -f "$edited"; failed; }; fi
+        if "$keeps_line" "$line"; then printf '%s\n' "$line" || exit 1; fi
       done
       if [ -n "$new_line" ]; then printf '%s\n' "$new_line"; fi
-    } <"$file" >"$edited" && {
+    ) <"$file" >"$edited" && {
       # Outside the volume, a later time would be reported as an edit that a new pod loses.
       is_on_volume "$file" || touch -r "$file" "$edited"
     } && sync "$edited" && mv "$edited" "$file"
