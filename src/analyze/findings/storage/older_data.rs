@@ -290,7 +290,7 @@ fn check_unbound_volumes(context: &SetContext<'_>, topology: &Topology) -> Optio
         let cleared = volume
             .phase_since
             .map(|since| since.duration_since(claimed).as_secs());
-        context.index.seconds_since(volume.meta.created) > Some(oldest + TOGETHER_SECONDS)
+        context.index.seconds_since(volume.meta.created) > Some(oldest)
             && cleared.is_none_or(|seconds| seconds.abs() < NOTICED_SECONDS)
     };
     let unbound = context.index.unbound_volumes.iter();
