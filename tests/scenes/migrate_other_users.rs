@@ -103,14 +103,11 @@ fn a_migration_is_undone_if_the_pdb_no_longer_allows_the_eviction() {
         "poddisruptionbudgets",
         json!({"metadata": {"name": "db"}, "spec": spec}),
     );
-    // Without any sign of roles, the PDB would also be the evidence that the member may stop.
-    let label = json!({"metadata": {"labels": {"role": "other"}}});
-    scene.cluster(|cluster| cluster.change("pods/db-1", label));
     let output = scene
         .run(&[&MIGRATE[..], &["--evict-timeout", "1s"]].concat())
         .expect_exit(5);
     assert!(
-        output.contains("pdb/db allows no disruption") && output.contains("all steps were undone"),
+        output.contains("pdb/db requires all members") && output.contains("all steps were undone"),
         "{output:?}"
     );
     assert_runs_on(&scene, "node-1", &output);

@@ -10,7 +10,7 @@ use super::reach::{self, NodeAccess};
 use super::{PodState, Rollout, Safe, revisions, role_reset};
 use crate::model::ObjectionKind::{Permanent, Unknowable};
 use crate::model::{
-    Code, Known, Member, Needs, Objection, PodManagement, Resource, Role, Rule, Topology,
+    Code, Known, Member, Needs, Objection, Pdb, PodManagement, Resource, Role, Rule, Topology,
 };
 use crate::{engine_api, engines, phrase};
 
@@ -419,21 +419,18 @@ impl SafetyCheck<'_, '_> {
             .count()
     }
 
-    /// Whether a workload that shows no roles states in its PDB that it works without one member.
-    /// The PDB's present count is a rule of its own, for which a run can wait.
-    fn declares_spare_member(&self, ordinal: &OrdinalContext<'_>) -> bool {
-        let set = self.context.workload;
-        let mut pods = self.database.ordinals().filter_map(|one| one.pod);
-        if !engines::is_generic(self.engine) || pods.any(|pod| engines::shows_role(set, pod)) {
-            return false;
+    /// The PDB in which a workload that shows no roles states how many members it needs. Its
+    /// present count is a rule of its own, for which a run can wait.
+    fn declaring_pdb<'p>(&'p self, ordinal: &OrdinalContext<'p>) -> Option<&'p Pdb> {
+        if !relies_on_pdb(self.context, self.engine) {
+            return None;
         }
-        match self.context.pdbs_covering(ordinal).as_slice() {
-            // One that also counts other pods says nothing about these.
-            [pdb] if pdb.observed && pdb.expected_pods <= set.replicas => {
-                i64::from(pdb.desired_healthy) < i64::from(set.replicas)
-            }
-            _ => false,
-        }
+        let [pdb] = self.context.pdbs_covering(ordinal)[..] else {
+            return None;
+        };
+        // One that also counts other pods says nothing about these.
+        let is_own = pdb.expected_pods <= self.context.workload.replicas;
+        (pdb.observed && is_own).then_some(pdb)
     }
 
     /// Without roles, a quorum of ready pods is required, but only a PDB can tell that the member
@@ -446,7 +443,9 @@ impl SafetyCheck<'_, '_> {
     ) {
         let remaining = self.count_other_ready(ordinal);
         let desired = self.database.replicas();
-        let has_spare = self.declares_spare_member(ordinal);
+        let pdb = self.declaring_pdb(ordinal);
+        let replicas = i64::from(self.context.workload.replicas);
+        let has_spare = pdb.is_some_and(|pdb| i64::from(pdb.desired_healthy) < replicas);
         let is_only_absence = has_spare && remaining + 1 >= desired;
         if remaining == 0 {
             found.push(self.shortage(Rule::LastCopy.transient("no other member is ready")));
@@ -460,7 +459,9 @@ impl SafetyCheck<'_, '_> {
         if has_spare {
             return;
         }
-        let reason = format!("cluster role unknown ({why})");
+        let of_pdb =
+            pdb.map_or_default(|pdb| format!(", and pdb/{} requires all members", pdb.meta.name));
+        let reason = format!("cluster role unknown ({why}){of_pdb}");
         found.push(if engines::is_generic(self.engine) {
             Rule::RoleUnconfirmed.objection(Unknowable, reason)
         } else if self.topology.has_manual_roles() && self.topology.primaries().count() == 1 {
@@ -476,6 +477,12 @@ impl SafetyCheck<'_, '_> {
             .ordinal_of(&member.pod)
             .is_some_and(OrdinalContext::is_ready)
     }
+}
+
+/// Whether a PDB is the only possible evidence that the other members work without one.
+pub(crate) fn relies_on_pdb(context: &SetContext<'_>, engine: &str) -> bool {
+    let shows_role = |pod| engines::shows_role(context.workload, pod);
+    engines::is_generic(engine) && !context.pods().any(shows_role)
 }
 
 fn check_down(ordinal: &OrdinalContext<'_>) -> Option<Objection> {

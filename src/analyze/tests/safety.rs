@@ -266,6 +266,21 @@ fn a_pdb_speaks_only_for_its_own_members_that_show_no_roles() {
 }
 
 #[test]
+fn no_printed_command_creates_the_pdb_that_would_count_as_evidence() {
+    let command_with = |change: Change| {
+        let cluster = TestCluster::with(|cluster| {
+            cluster.snapshot.pdbs.clear();
+            change(cluster);
+        });
+        let finding = cluster.finding(crate::model::Code::PdbMissing);
+        assert!(finding.options.iter().all(|one| one.command.is_none()));
+        finding.next
+    };
+    assert!(command_with(|_| {}).is_some());
+    assert_eq!(command_with(TestCluster::without_roles), None);
+}
+
+#[test]
 fn a_peer_is_not_safe_to_stop_while_another_one_is_terminating() {
     let cluster = TestCluster::with(|cluster| {
         cluster

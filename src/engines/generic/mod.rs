@@ -261,16 +261,19 @@ fn step(request: &RemovalRequest<'_>, effect: Effect, undo: Undo) -> Step {
 
 /// Whether a hook or a label stands for the role of a pod, even if its value is not understood.
 pub fn shows_role(workload: &Workload, pod: &Pod) -> bool {
-    let has_label = |label: &&str| pod.meta.labels.contains_key(*label);
-    workload.meta.annotations.contains_key(hooks::ROLE) || ROLE_LABELS.iter().any(has_label)
+    workload.meta.annotations.contains_key(hooks::ROLE) || role_label(pod).is_some()
+}
+
+/// The name and the value of the label that has the role of a pod.
+fn role_label(pod: &Pod) -> Option<(&'static str, &String)> {
+    ROLE_LABELS
+        .iter()
+        .find_map(|label| Some((*label, pod.meta.labels.get(*label)?)))
 }
 
 /// Reads the role from a pod's labels.
 fn role(pod: &Pod) -> Known<Role> {
-    let labelled = ROLE_LABELS
-        .iter()
-        .find_map(|label| Some((label, pod.meta.labels.get(*label)?)));
-    let Some((label, value)) = labelled else {
+    let Some((label, value)) = role_label(pod) else {
         return Known::unknown("no role label");
     };
     parse_role(value)

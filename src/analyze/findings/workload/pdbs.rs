@@ -1,13 +1,13 @@
 //! PDBs, autoscalers, and controllers that revert changes.
 
 use crate::analyze::facts::context::SetContext;
-use crate::analyze::facts::{Owner, head, owners};
+use crate::analyze::facts::{Owner, head, owners, safety};
 use crate::analyze::is_primary_label;
 use crate::model::{
     Autoscaler, Change, ClaimPolicy, Code, Command, Finding, Needs, Pdb, Resource, Severity,
     Subject, Topology,
 };
-use crate::{engines, phrase};
+use crate::phrase;
 
 /// The label of autoscalers that KEDA created, with the name of their `ScaledObject`.
 const KEDA_LABEL: &str = "scaledobject.keda.sh/name";
@@ -21,18 +21,7 @@ pub(crate) fn find(context: &SetContext<'_>, engine: &str, findings: &mut Vec<Fi
     }
     let pdbs = context.pdbs();
     if pdbs.is_empty() && context.workload.replicas > 1 && !has_pdb_for_role(context) {
-        let mut why = "draining two nodes at once takes down two members at once".to_owned();
-        // Without an engine, the PDB is taken as the user's word for that.
-        if engines::is_generic(engine) {
-            why.push_str("; create one only if the others work without any one member");
-        }
-        let finding = Finding::new(
-            Severity::Note,
-            Code::PdbMissing,
-            context.workload,
-            "has no PodDisruptionBudget",
-        );
-        findings.push(finding.why(why).next(create_pdb_command(context)));
+        findings.push(missing_finding(context, engine));
     }
     let is_pod_starting = context
         .desired_ordinals()
@@ -48,6 +37,25 @@ pub(crate) fn find(context: &SetContext<'_>, engine: &str, findings: &mut Vec<Fi
         findings.push(blocking_finding(context, pdb, is_pod_starting));
     }
     report_overlaps(context, findings);
+}
+
+fn missing_finding(context: &SetContext<'_>, engine: &str) -> Finding {
+    let predicate = "has no PodDisruptionBudget";
+    let finding = Finding::new(
+        Severity::Note,
+        Code::PdbMissing,
+        context.workload,
+        predicate,
+    )
+    .why("draining two nodes at once takes down two members at once");
+    if !safety::relies_on_pdb(context, engine) {
+        return finding.next(create_pdb_command(context));
+    }
+    // Plans take such a PDB as evidence, so its limit must come from the user, and not from here.
+    finding.option(
+        "look up how many members this workload needs, and create a PDB with that minAvailable",
+        None,
+    )
 }
 
 /// Whether a PDB selects these pods by a label that none has at the moment, such as that of the
