@@ -22,7 +22,7 @@ mod unfinished;
 pub use journals::{JournalLocation, Journals};
 pub use pause::write_pause;
 pub use run_journal::RunJournal;
-pub use stored::{StoredRun, StoredRuns, list_runs, standalone_sets, unfinished_recreations};
+pub use stored::{Listing, StoredRun, StoredRuns, list_runs, unfinished_recreations};
 pub use unfinished::read_unfinished;
 
 use crate::cluster::ClusterError;

@@ -280,34 +280,90 @@ pub async fn list_runs(
     let Some(first) = workloads.first() else {
         return Ok(Vec::new());
     };
-    let api = cluster.namespaced::<ConfigMap>(other.unwrap_or(&first.namespace));
-    let (configmaps, unreadable) = match api.list_labelled(MANAGED_BY, MANAGER).await {
-        Ok(configmaps) => (configmaps, None),
-        Err(error @ ClusterError::Forbidden { .. }) if location == JournalLocation::Local => {
-            (Vec::new(), Some(error.to_string()))
-        }
-        Err(error) => return Err(JournalError::Cluster(error)),
-    };
+    let listing = Listing::read(cluster, &first.namespace, other, location).await?;
+    listing.runs(workloads)
+}
 
-    let runs_of = |workload: &WorkloadRef| -> Result<StoredRuns, JournalError> {
-        let storage = Storage::of(workload, other);
-        let own = configmaps.iter().filter(|configmap| {
-            configmap.label(STATEFULSET_UID_LABEL) == Some(workload.uid.as_str())
-        });
-        let own = own.filter_map(|configmap| parse_configmap(configmap, workload, &storage));
-        let in_cluster = own
-            .chain(runs_of_predecessors(&configmaps, workload, &storage))
-            .chain(inherited_runs(&configmaps, workload, workloads, &storage))
-            .collect();
-        let on_disk = disk::runs(workload)?
-            .into_iter()
-            .map(|loaded| local_run(workload, loaded))
-            .collect();
-        let mut found = StoredRuns::of(in_cluster, on_disk, unreadable.clone());
-        found.distrust_revived()?;
-        Ok(found)
-    };
-    workloads.iter().map(runs_of).collect()
+/// The journals in the cluster for one namespace.
+pub struct Listing<'a> {
+    namespace: &'a Namespace,
+    /// The namespace for journals, if there is one.
+    other: Option<&'a Namespace>,
+    configmaps: Vec<Stored<ConfigMap>>,
+    /// Why they could not be listed, if the journals on this machine suffice.
+    unreadable: Option<String>,
+}
+
+impl<'a> Listing<'a> {
+    /// Sends one request.
+    ///
+    /// # Errors
+    /// If the journals cannot be listed.
+    pub async fn read(
+        cluster: &Cluster,
+        namespace: &'a Namespace,
+        other: Option<&'a Namespace>,
+        location: JournalLocation,
+    ) -> Result<Self, JournalError> {
+        let api = cluster.namespaced::<ConfigMap>(other.unwrap_or(namespace));
+        let (configmaps, unreadable) = match api.list_labelled(MANAGED_BY, MANAGER).await {
+            Ok(configmaps) => (configmaps, None),
+            Err(error @ ClusterError::Forbidden { .. }) if location == JournalLocation::Local => {
+                (Vec::new(), Some(error.to_string()))
+            }
+            Err(error) => return Err(JournalError::Cluster(error)),
+        };
+        Ok(Self {
+            namespace,
+            other,
+            configmaps,
+            unreadable,
+        })
+    }
+
+    /// The runs of each StatefulSet, with those on this machine.
+    ///
+    /// # Errors
+    /// If the journals on this machine cannot be listed.
+    pub fn runs(&self, workloads: &[WorkloadRef]) -> Result<Vec<StoredRuns>, JournalError> {
+        let configmaps = &self.configmaps;
+        let runs_of = |workload: &WorkloadRef| -> Result<StoredRuns, JournalError> {
+            let storage = Storage::of(workload, self.other);
+            let own = configmaps.iter().filter(|configmap| {
+                configmap.label(STATEFULSET_UID_LABEL) == Some(workload.uid.as_str())
+            });
+            let own = own.filter_map(|configmap| parse_configmap(configmap, workload, &storage));
+            let in_cluster = own
+                .chain(runs_of_predecessors(configmaps, workload, &storage))
+                .chain(inherited_runs(configmaps, workload, workloads, &storage))
+                .collect();
+            let on_disk = disk::runs(workload)?
+                .into_iter()
+                .map(|loaded| local_run(workload, loaded))
+                .collect();
+            let mut found = StoredRuns::of(in_cluster, on_disk, self.unreadable.clone());
+            found.distrust_revived()?;
+            Ok(found)
+        };
+        workloads.iter().map(runs_of).collect()
+    }
+
+    /// The PVCs that have runs of their own.
+    pub fn standalone_sets(&self) -> Vec<WorkloadRef> {
+        let mut found = Vec::new();
+        for configmap in &self.configmaps {
+            if configmap.name().contains(".pvc.")
+                && let Ok(run) = Run::read(configmap.value("plan"), "")
+                && let Some(claim) = standalone_claim(run.plan.workload.name.as_str())
+            {
+                let set = WorkloadRef::of_claim(self.namespace, claim);
+                if !found.contains(&set) {
+                    found.push(set);
+                }
+            }
+        }
+        found
+    }
 }
 
 /// Reads the journal of an earlier StatefulSet with the name of `workload`.
@@ -440,31 +496,6 @@ pub async fn unfinished_recreations(
         runs_of_predecessors(&configmaps, &absent, &Storage::of(&absent, other)).pop()
     });
     Ok(deleted.map(|stored| stored.workload).collect())
-}
-
-/// Finds the PVCs of a namespace that have runs of their own, in the cluster.
-///
-/// # Errors
-/// If the journals cannot be listed.
-pub async fn standalone_sets(
-    cluster: &Cluster,
-    namespace: &Namespace,
-    other: Option<&Namespace>,
-) -> Result<Vec<WorkloadRef>, ClusterError> {
-    let api = cluster.namespaced::<ConfigMap>(other.unwrap_or(namespace));
-    let configmaps = api.list_labelled(MANAGED_BY, MANAGER).await?;
-    let mut found = Vec::new();
-    for configmap in configmaps.iter().filter(|one| one.name().contains(".pvc.")) {
-        if let Ok(run) = Run::read(configmap.value("plan"), "")
-            && let Some(claim) = standalone_claim(run.plan.workload.name.as_str())
-        {
-            let set = WorkloadRef::of_claim(namespace, claim);
-            if !found.contains(&set) {
-                found.push(set);
-            }
-        }
-    }
-    Ok(found)
 }
 
 /// Reads the `ConfigMap` of a run; `None` if it has another name.

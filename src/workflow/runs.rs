@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 
 use itertools::Itertools;
 
-use crate::cluster::{Cluster, ClusterError, Scope};
+use crate::cluster::{Cluster, Scope};
 use crate::collect::read_statefulsets;
 use crate::failure::{Failure, FailureKind};
-use crate::journal::{self, JournalError, JournalLocation, Journals, StoredRuns};
+use crate::journal::{JournalLocation, Journals, Listing, StoredRuns};
+use crate::model::Namespace;
 use crate::phrase::{self, kubectl, text};
 use crate::plan::{Run, RunStatus, WorkloadRef};
 use crate::terminal::Ui;
@@ -135,8 +136,8 @@ pub(crate) async fn all_runs(
         .iter()
         .map(WorkloadRef::of)
         .collect();
-    if *scope != Scope::All {
-        return runs_in_namespace(scope, sets, location, context, cluster).await;
+    if let Scope::One(namespace) = scope {
+        return runs_in_namespace(namespace, sets, location, context, cluster).await;
     }
 
     let by_namespace = sets
@@ -146,8 +147,7 @@ pub(crate) async fn all_runs(
     let mut failures = Vec::new();
     let namespaces = by_namespace.len();
     for (namespace, sets) in BTreeMap::from_iter(by_namespace) {
-        let scope = Scope::One(namespace.clone());
-        match runs_in_namespace(&scope, sets, location, context, cluster).await {
+        match runs_in_namespace(&namespace, sets, location, context, cluster).await {
             Ok(runs) => found.extend(runs),
             Err(failure) if failures.len() + 1 == namespaces => return Err(failure),
             Err(failure) => failures.push((namespace, failure)),
@@ -165,24 +165,20 @@ pub(crate) async fn all_runs(
 /// The runs of the StatefulSets of one namespace. The number of requests does not depend on their
 /// number.
 async fn runs_in_namespace(
-    scope: &Scope,
+    namespace: &Namespace,
     mut workloads: Vec<WorkloadRef>,
     location: JournalLocation,
     context: &Context,
     cluster: &Cluster,
 ) -> Result<Vec<(WorkloadRef, StoredRuns)>, Failure> {
-    let mut deleted = deleted_by_runs(context, cluster, scope).await;
+    let mut deleted = deleted_by_runs(context, cluster, &Scope::One(namespace.clone())).await;
     deleted.retain(|set| workloads.iter().all(|existing| existing.name != set.name));
     workloads.extend(deleted);
 
-    let namespace = context.namespaces.of_journals.clone();
-    if let Scope::One(own) = scope {
-        match journal::standalone_sets(cluster, own, namespace.as_ref()).await {
-            Err(ClusterError::Forbidden { .. }) if location == JournalLocation::Local => {}
-            found => workloads.extend(found.map_err(JournalError::Cluster)?),
-        }
-    }
-    let found = journal::list_runs(cluster, &workloads, namespace.as_ref(), location).await?;
+    let of_journals = context.namespaces.of_journals.as_ref();
+    let listing = Listing::read(cluster, namespace, of_journals, location).await?;
+    workloads.extend(listing.standalone_sets());
+    let found = listing.runs(&workloads)?;
     warn_unreadable_journals(
         &context.ui,
         found

@@ -82,8 +82,8 @@ fn all_runs_of_a_namespace_are_listed_with_a_fixed_number_of_requests() {
         .iter()
         .map(|request| request.path.clone())
         .collect();
-    // The StatefulSets, those that a resize has deleted, the PVCs with runs, and the journals.
-    assert_eq!(requests.len(), 4, "{requests:?}");
+    // The StatefulSets, those that a resize has deleted, and the journals.
+    assert_eq!(requests.len(), 3, "{requests:?}");
 }
 
 #[test]
