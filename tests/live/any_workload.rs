@@ -1,7 +1,7 @@
 //! Workloads without an engine as their charts and operators install them, running or stopped.
 
 use crate::migrate::require_mover;
-use crate::support::{Namespace, Node, Running, field, plain_set, proves, volume_state};
+use crate::support::{Namespace, Node, Running, field, plain_set, proves, run, volume_state};
 
 /// Stands in for the operator, which does nothing while its resource is unchanged. The garbage
 /// collector leaves an object alone if it does not know the kind of its owner.
@@ -194,24 +194,34 @@ spec:
       volumes: [{name: data, persistentVolumeClaim: {claimName: home}}]
 ";
 
-#[test]
-fn a_charts_own_pvc_keeps_the_owners_of_its_files_and_of_its_fields() {
+/// `helm` is its name in `scripts/tool`.
+fn move_a_charts_own_pvc(helm: &str) {
     require_mover();
     let namespace = Namespace::new("own-pvc");
     let baseline = "pod-security.kubernetes.io/enforce=baseline";
     let label = ["label", "--overwrite", "ns", &namespace.name, baseline];
     namespace.kubectl(&label).ok();
-    // As Helm 4 does.
+    let chart = format!("{}/chart", namespace.directory());
+    std::fs::create_dir_all(format!("{chart}/templates")).expect("a directory");
     let upgrade = |version| {
-        let file = namespace.save(&CHART.replace("VERSION", version));
-        let apply = [
-            "apply",
-            "--server-side",
-            "--field-manager=helm",
-            "-f",
-            &file,
+        let manifest = namespace.save(&CHART.replace("VERSION", version));
+        std::fs::copy(manifest, format!("{chart}/templates/web.yaml")).expect("a file");
+        let description = format!("apiVersion: v2\nname: web\nversion: {version}.0.0\n");
+        std::fs::write(format!("{chart}/Chart.yaml"), description).expect("a file");
+        let arguments = [
+            helm,
+            "upgrade",
+            "--install",
+            "web",
+            &chart,
+            "-n",
+            &namespace.name,
         ];
-        namespace.kubectl(&apply).ok();
+        run(
+            concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/tool"),
+            &arguments,
+        )
+        .ok();
     };
     upgrade("1");
     namespace.wait_for_ready_pods("web", 1);
@@ -221,14 +231,63 @@ fn a_charts_own_pvc_keeps_the_owners_of_its_files_and_of_its_fields() {
 
     namespace.changes(&["migrate", "web-0", "--yes"]);
     assert_ne!(node_of(&namespace, "web-0").name, node.name);
-    assert_eq!(data(&namespace), kept);
+    let volume = namespace.volume_of("home");
     upgrade("2");
-    assert!(
-        namespace
-            .field("pvc/home", "{.metadata.labels}")
-            .contains("web-2")
+    let labels = namespace.field("pvc/home", "{.metadata.labels}");
+    assert!(labels.contains("web-2"), "{labels}");
+    assert_eq!(
+        (namespace.volume_of("home"), data(&namespace)),
+        (volume, kept)
     );
     proves("the volume has moved under `baseline`, and the next version of the chart applies");
+}
+
+#[test]
+fn a_charts_own_pvc_keeps_the_owners_of_its_files_and_of_its_fields() {
+    move_a_charts_own_pvc("helm");
+}
+
+#[test]
+fn helm_3_upgrades_a_chart_whose_own_pvc_has_moved() {
+    move_a_charts_own_pvc("helm3");
+}
+
+#[test]
+fn under_flux_or_argo_cd_only_a_change_of_the_statefulset_needs_their_steps() {
+    require_mover();
+    let namespace = Namespace::new("gitops");
+    namespace.start(&plain_set("web", 1, ""), "web", 1);
+    let kept = fill(&namespace);
+    let node = node_of(&namespace, "web-0");
+    let _uncordoned = node.uncordoned_at_end();
+    let flux = r#"{"metadata": {"labels": {"kustomize.toolkit.fluxcd.io/name": "apps",
+        "kustomize.toolkit.fluxcd.io/namespace": "flux-system"}}}"#;
+    let argo = format!(
+        r#"{{"metadata": {{"labels": {{"kustomize.toolkit.fluxcd.io/name": null}}, "annotations":
+            {{"argocd.argoproj.io/tracking-id": "apps:apps/StatefulSet:{}/web"}}}}}}"#,
+        namespace.name
+    );
+
+    namespace.patch("statefulset/web", flux);
+    namespace.job("migrate web-0");
+    node.uncordon();
+    for (marks, owner, job) in [
+        (flux, "Flux", "migrate web --storage-class network"),
+        (&argo, "Argo CD", "resize web --size 128Mi"),
+    ] {
+        namespace.patch("statefulset/web", marks);
+        let refused = namespace.try_job(job);
+        let screen = unwrapped(&refused.combined());
+        assert_eq!(refused.code, 4, "{screen}");
+        let steps = "in this order: suspend its synchronization, repeat this command with --allow \
+                     revert, put the new values into";
+        assert!(screen.contains(owner) && screen.contains(steps), "{screen}");
+        namespace.job(&format!("{job} --allow revert"));
+    }
+    let fields = "{.spec.storageClassName} {.status.capacity.storage}";
+    assert_eq!(namespace.field("pvc/data-web-0", fields), "network 128Mi");
+    assert_eq!(data(&namespace), kept);
+    proves("the member moves without an override, and the printed order changes its template");
 }
 
 /// A pod on the node `NODE` that keeps those of `web` away.

@@ -469,3 +469,17 @@ fn the_first_member_of_sentinel_is_rebuilt_after_its_node_has_failed() {
          volume",
     );
 }
+
+#[test]
+fn a_replica_is_rebuilt_on_a_volume_that_only_one_pod_may_mount() {
+    let namespace = Namespace::new("once-pod");
+    let manifest = workload("postgres").replace("ReadWriteOnce", "ReadWriteOncePod");
+    namespace.start(&manifest, "db", 3);
+    namespace.until_ready("db", 3);
+    namespace.sql("db-0", "CREATE TABLE t AS SELECT 7 AS n");
+
+    rebuild(&namespace, "db-2", &[]);
+    let modes = namespace.field("pvc/data-db-2", "{.spec.accessModes[0]}");
+    assert_eq!(modes, "ReadWriteOncePod");
+    assert_eq!(namespace.sql("db-2", "SELECT n FROM t").trim(), "7");
+}
