@@ -7,7 +7,7 @@ use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{ContainerName, Pod, Uid, UpdateStrategy, Workload};
+use super::{ContainerName, ContainerState, Pod, Uid, UpdateStrategy, Workload};
 use crate::phrase::{mask, name_or_quote};
 
 /// Whether the value of a field is shown. Others, such as `env` and `args`, may contain passwords.
@@ -102,6 +102,16 @@ const FIRST_MOMENTS: SignedDuration = SignedDuration::from_secs(30);
 /// The longest round of a crash loop: the back-off of the kubelet, and an attempt.
 const CRASH_ROUND: SignedDuration = SignedDuration::from_mins(6);
 
+/// The kubelet doubles its wait before each restart of a container, within these limits.
+const FIRST_BACK_OFF: SignedDuration = SignedDuration::from_secs(10);
+const MAX_BACK_OFF: SignedDuration = SignedDuration::from_mins(5);
+
+/// The kubelet notices the end of a back-off only at its next look at the pod.
+const RESTART_TIME: SignedDuration = SignedDuration::from_secs(15);
+
+/// More than a month of crashes. A report may have any number.
+const MAX_COUNTED_RESTARTS: u32 = 10_000;
+
 /// A pod that is created within this time of its revision was replaced for it.
 const ROLLOUT_TIME: SignedDuration = SignedDuration::from_hours(1);
 
@@ -126,20 +136,36 @@ impl LastChange {
     pub fn is_suspected(set: &Workload, pod: &Pod, pods: &[&Pod], now: Timestamp) -> bool {
         let is_updated = |pod: &Pod| pod.revision() == Some(&set.status.update_revision);
         let works = |pod: &&Pod| is_updated(pod) && pod.is_ready() && pod.restarts() == 0;
+        if set.generation <= 1 || !is_updated(pod) || pods.iter().any(works) {
+            return false;
+        }
+
+        let was_revision_ready = was_ready(set, &set.status.update_revision);
+        // Without a readiness probe, a crashing container is ready for a moment at each start.
+        let is_unprobed = |state: &&ContainerState| {
+            let mut specs = pod.containers.iter();
+            specs.any(|spec| spec.name == state.name && !spec.readiness_probe)
+        };
+        let has_always_crashed = |state: &ContainerState| {
+            let limit = if was_revision_ready {
+                time_of_crashes(state)
+            } else {
+                CRASH_ROUND.saturating_mul(i32::try_from(state.restarts).unwrap_or(i32::MAX))
+            };
+            let age = pod.meta.created.map(|created| now.duration_since(created));
+            state.restarts > 0 && age.is_some_and(|age| age <= limit)
+        };
+        let mut unprobed = pod.container_states.iter().filter(is_unprobed);
+        if unprobed.any(has_always_crashed) {
+            return true;
+        }
+
         let since = |kind| pod.condition(kind).and_then(|condition| condition.since);
         let was_never_ready = !pod.is_ready()
             && since("Ready")
                 .zip(since("PodScheduled").or(pod.meta.created))
                 .is_none_or(|(unready, started)| unready.duration_since(started) <= FIRST_MOMENTS);
-        // Without a readiness probe, a crashing container is ready for a moment at each start.
-        let has_always_crashed = pod.meta.created.is_some_and(|created| {
-            let rounds = i32::try_from(pod.restarts()).unwrap_or(i32::MAX);
-            rounds > 0 && now.duration_since(created) <= CRASH_ROUND.saturating_mul(rounds)
-        });
-        set.generation > 1
-            && is_updated(pod)
-            && !pods.iter().any(works)
-            && (was_never_ready || has_always_crashed)
+        was_never_ready && !was_revision_ready
     }
 
     /// Compares the revision of a [suspected](Self::is_suspected) pod with the one before. `None`
@@ -148,10 +174,7 @@ impl LastChange {
         let own = revisions
             .iter()
             .find(|revision| Some(revision.name.as_str()) == pod.revision())?;
-        // The current revision advances once all pods are ready; with OnDelete, it does not.
-        let was_ready = |revision: &Revision| {
-            set.update != UpdateStrategy::OnDelete && revision.name == set.status.current_revision
-        };
+        let was_ready = |revision: &Revision| was_ready(set, &revision.name);
         let earlier = revisions
             .iter()
             .filter(|revision| revision.name != own.name)
@@ -177,6 +200,29 @@ impl LastChange {
             differences: changes.into_iter().map(|(_, change)| change).collect(),
         })
     }
+}
+
+/// Whether all pods were ready with a revision: only then does it become the current one. With
+/// `OnDelete`, that is unknown.
+fn was_ready(set: &Workload, revision: &str) -> bool {
+    set.update != UpdateStrategy::OnDelete && revision == set.status.current_revision
+}
+
+/// The greatest age of a pod whose container has failed at every start as it did at the last one.
+/// In an older pod, it has run for longer once.
+/// <https://kubernetes.io/docs/concepts/workloads/pods/pod-lifecycle/#restart-policy>
+fn time_of_crashes(state: &ContainerState) -> SignedDuration {
+    let last = state.last_end.as_ref();
+    let attempt = last.and_then(|end| Some(end.at?.duration_since(end.started?)));
+    let attempt = attempt.unwrap_or_default().min(CRASH_ROUND) + RESTART_TIME;
+
+    let mut total = FIRST_MOMENTS + attempt;
+    let mut back_off = FIRST_BACK_OFF;
+    for _ in 0..state.restarts.min(MAX_COUNTED_RESTARTS) {
+        total += back_off + attempt;
+        back_off = (back_off * 2).min(MAX_BACK_OFF);
+    }
+    total
 }
 
 /// A `ControllerRevision` of a StatefulSet.

@@ -35,9 +35,6 @@ const STANDBY_LIMITS: [&str; 5] = [
 /// The programs of the scripts that only read.
 const READERS: [&str; 2] = ["du ", "tail "];
 
-/// The fsGroup for a template without a user. Any group works, because all containers join it.
-const DEFAULT_FS_GROUP: i64 = 1001;
-
 /// A command in a table. The scripts are those of `repairs.yaml`.
 pub(super) enum Cure {
     /// `SHELL`: `debug` with a copy of the volume.
@@ -47,7 +44,7 @@ pub(super) enum Cure {
     /// `SALVAGE NAME`: a script that may lose data. It gets a copy of the volume, and is not
     /// offered while another member responds.
     Salvage(&'static str),
-    /// `FS_GROUP`: an fsGroup for a template that has none.
+    /// `FS_GROUP`: an fsGroup for a template that has a user, but no such group.
     FsGroup,
     /// Another change of the template.
     Template(TemplateCure),
@@ -261,7 +258,8 @@ impl<'a> Troubled<'_, 'a> {
         }
         Some(self.set.change(Change::SetFsGroup {
             set: set.name(),
-            group: self.user().unwrap_or(DEFAULT_FS_GROUP),
+            // Root needs no group, and the user of an image is unknown.
+            group: self.user().filter(|user| *user != 0)?,
         }))
     }
 

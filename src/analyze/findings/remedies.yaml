@@ -354,6 +354,7 @@
   options:
     - if its log reports that it is too stale, resync it from an empty data directory => logs {pod} -c {logs} -n {ns} --tail 50
 - codes: [member-not-serving]
+  engines: [rabbitmq]
   texts: [maintenance mode]
   options:
     - run `rabbitmq-upgrade revive` when the maintenance is over
@@ -384,6 +385,7 @@
   options:
     - let consumers drain the largest queues, or give that node more memory or disk space; the alarm then ends by itself
 - codes: [alarm-raised]
+  engines: [etcd]
   texts: [nospace]
   options:
     - compact, run `etcdctl defrag` on one member at a time, then `etcdctl alarm disarm`

@@ -1,7 +1,7 @@
 # Messages of Kubernetes and of the engines, and what they mean. The first row that matches a finding applies.
 #
 #   codes     the findings; by default those that quote a log, a probe or the error of a client
-#   engines   the engines; by default all
+#   engines   the engines; by default all. A row with the message, the setting or the repair of one engine must name it.
 #   texts     one of them is in the evidence of the finding, or in the error that its member logs, in any case; written in lower case
 #   variant   or the finding has this `Variant`: our own words are never searched
 #   when, unless  a message is a hypothesis: all of these facts (`Fact`) must be true, or none of them. Otherwise it is only quoted.
@@ -242,7 +242,8 @@
   cause: has too many open files
   options:
     - raise the limit of open files in the container runtime of its node => describe node {node}
-- texts: [could not resize shared memory segment]
+- engines: [postgres, patroni, citus, generic]
+  texts: [could not resize shared memory segment]
   cause: has no space left in /dev/shm
   options:
     - mount a larger emptyDir with medium Memory at /dev/shm
@@ -391,6 +392,7 @@
   options:
     - make the account for replication and the settings of the replica agree, then start replication; it needs no re-clone
 - codes: [replica-disconnected]
+  engines: [mysql, mariadb]
   texts: [error 1236, error 13114]
   cause: needs binary logs that {its} primary does not provide
   options:
@@ -683,7 +685,8 @@
 
 # Elasticsearch, OpenSearch
 
-- texts: [vm.max_map_count]
+- engines: [elasticsearch, generic] # programs such as SonarQube embed it
+  texts: [max virtual memory areas vm.max_map_count]
   unless: [only-logged]
   cause: needs a higher vm.max_map_count on {its} node
   options:
@@ -850,6 +853,7 @@
 # States whose cause is not known. They come last, so that an error in the log is preferred.
 
 - codes: [probe-failed]
+  engines: *postgres
   texts: [patroni reports state stopped, patroni reports state start failed, patroni reports state crashed]
   cause: has a PostgreSQL server that is not running
   options:
@@ -868,7 +872,7 @@
   why: it has had up to {waited}; a replica never does if it needs changes that its primary has removed
   options:
     - wait only if its log shows progress => logs {pod} -c {logs} -n {ns} --tail 20
-    - "otherwise re-clone {replica} from the primary (Patroni: `patronictl reinit`) => REBUILD"
+    - otherwise re-clone {replica} from the primary => REBUILD
 - codes: [pod-not-ready]
   texts: [readiness probe, startup probe]
   when: [serves]
@@ -884,6 +888,7 @@
     - if its log shows a start in progress, allow it more time, then run `status` again => LONGER_START; change the manifest, too
     - if the server works or is still starting, give the probe more time, or add a startup probe; otherwise mend what it reports => logs {pod} -c {logs} -n {ns} --previous
 - codes: [pod-restarting]
+  engines: *postgres
   texts: [future log output will appear]
   why: its error is in a log file on its volume, which cannot be read while the container is down
   options:

@@ -267,6 +267,49 @@ mod tests {
     }
 
     #[test]
+    fn a_symptom_for_all_engines_has_nothing_of_a_single_one() {
+        let of_one_engine = [
+            "postgres",
+            "patroni",
+            "pg_",
+            "mysql",
+            "maria",
+            "redis",
+            "rabbitmq",
+            "etcdctl",
+            "nodetool",
+            "kafka",
+            "mongo",
+            "max_map",
+            "node.store",
+        ];
+        for row in SYMPTOMS.iter().filter(|row| row.engines.is_empty()) {
+            let mut texts: Vec<&str> = row.options.iter().flat_map(templates).collect();
+            texts.extend(row.cause.as_deref());
+            for option in &row.options {
+                if let Some(Template::Cure(Cure::Debug(script) | Cure::Salvage(script))) =
+                    &option.command
+                {
+                    texts.push(script);
+                }
+            }
+            let advice = texts.join(" ").to_ascii_lowercase();
+            for word in of_one_engine {
+                assert!(!advice.contains(word), "{word}: {:?}", row.texts);
+            }
+        }
+    }
+
+    #[test]
+    fn a_harmless_warning_of_cassandra_is_no_symptom() {
+        let warning = "maximum number of memory map areas per process (vm.max_map_count) 65530 is \
+                       too low, recommended value: 1048575";
+        for engine in ["cassandra", "generic"] {
+            assert!(!log_texts(engine).any(|(text, _)| warning.contains(text)));
+        }
+    }
+
+    #[test]
     fn every_kind_of_finding_has_a_remedy_that_always_applies() {
         let is_unconditional = |option: &Choice| {
             let known = ["{name}", "{ns}", "{set}", "{database}"]

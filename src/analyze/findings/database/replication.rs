@@ -443,6 +443,11 @@ impl ReplicationCheck<'_, '_> {
             );
         }
         if member.replay_paused {
+            let why = if is_disconnected(member) {
+                "it does not apply the changes that it has received until replay is resumed"
+            } else {
+                "it receives changes but does not apply them until replay is resumed"
+            };
             findings.push(
                 Finding::new(
                     Severity::Warning,
@@ -450,7 +455,7 @@ impl ReplicationCheck<'_, '_> {
                     &member.pod,
                     "has replay paused",
                 )
-                .why("it receives changes but does not apply them until replay is resumed"),
+                .why(why),
             );
         }
         let is_delayed = self.topology.is_delayed(&member.pod);

@@ -1,13 +1,15 @@
 //! Errors that a working server keeps logging. They are quoted, and nothing is concluded from them:
 //! a client may have caused them, or chosen their words.
 
-use jiff::SignedDuration;
+use std::cmp::Reverse;
+
+use jiff::{SignedDuration, Timestamp};
 
 use crate::analyze::WorkingServer;
 use crate::analyze::facts::context::{DatabaseContext, SetContext};
 use crate::analyze::findings::log::{ServerState, repeated_error};
 use crate::engines;
-use crate::model::{Code, Excerpt, Finding, Known, Member, Role, Severity, Topology};
+use crate::model::{Code, Excerpt, Finding, Known, Member, Pod, Role, Severity, Topology};
 use crate::phrase::duration;
 
 /// An error is over once it has not been logged for this long.
@@ -23,13 +25,16 @@ pub(crate) fn working_servers(
     topology: &Topology,
 ) -> Vec<WorkingServer> {
     let now = database.first().index.now();
-    let changes = database
+    // The two members whose readiness has changed last.
+    let mut changes: Vec<(Timestamp, &Pod)> = database
         .pods()
-        .filter_map(|pod| pod.condition("Ready")?.since?.checked_add(SETTLING).ok());
-    let since = changes.chain(now.checked_sub(WINDOW)).max();
+        .filter_map(|pod| Some((pod.condition("Ready")?.since?, pod)))
+        .collect();
+    changes.sort_by_key(|(at, _)| Reverse(*at));
+    changes.truncate(2);
     // The servers log what a run does to them.
     let has_run = database.sets.iter().any(SetContext::has_run);
-    let (Some(since), Some(engine), false) = (since, engines::by_name(engine), has_run) else {
+    let (Some(engine), false) = (engines::by_name(engine), has_run) else {
         return Vec::new();
     };
 
@@ -41,6 +46,7 @@ pub(crate) fn working_servers(
                 continue;
             }
             if let Some(container) = engines::container(engine, set.workload, pod, None)
+                && let Some(since) = counted_since(pod, &changes, now)
                 && since < now
             {
                 servers.push(WorkingServer {
@@ -53,6 +59,19 @@ pub(crate) fn working_servers(
     }
     servers.sort_by_key(|server| topology.primaries().all(|one| one.pod != server.pod.name()));
     servers
+}
+
+/// The time from which the errors of a server count: it is ready, and the others have settled.
+fn counted_since(pod: &Pod, changes: &[(Timestamp, &Pod)], now: Timestamp) -> Option<Timestamp> {
+    let mut limits = vec![now.checked_sub(WINDOW).ok()?];
+    for (at, changed) in changes {
+        if changed.meta.uid == pod.meta.uid {
+            limits.push(*at);
+        } else {
+            limits.extend(at.checked_add(SETTLING).ok());
+        }
+    }
+    limits.into_iter().max()
 }
 
 pub(crate) fn find(
@@ -96,5 +115,26 @@ pub(crate) fn find(
             text: error.text,
         });
         findings.push(finding);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn errors_count_from_the_own_readiness_and_a_while_after_that_of_others() {
+        let at = |second| Timestamp::from_second(second).unwrap();
+        let [own, other] = ["own", "other"].map(|uid| {
+            let mut pod = Pod::default();
+            pod.meta.uid = uid.into();
+            pod
+        });
+        let since = |changes: &[(Timestamp, &Pod)]| counted_since(&own, changes, at(1000));
+
+        assert_eq!(since(&[(at(990), &own)]), Some(at(990)));
+        assert_eq!(since(&[(at(990), &own), (at(900), &other)]), Some(at(990)));
+        assert_eq!(since(&[(at(950), &other), (at(900), &own)]), Some(at(970)));
+        assert_eq!(since(&[(at(100), &own)]), Some(at(700)));
     }
 }
