@@ -313,6 +313,11 @@ impl End {
     pub fn is_with_node(&self) -> bool {
         self.reason == "Unknown"
     }
+
+    /// Whether the kubelet may have stopped it: by a clean shutdown, SIGKILL or SIGTERM.
+    pub fn is_by_kubelet(&self) -> bool {
+        [0, 137, 143].contains(&self.exit_code) && self.reason != "OOMKilled"
+    }
 }
 
 /// The last lines of a container; of one that keeps crashing, those before it terminated.

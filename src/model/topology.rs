@@ -60,6 +60,10 @@ pub struct Topology {
     pub title: Option<String>,
     /// A summary of the cluster in the engine's terms: "cluster logs green, elected master es-1".
     pub cluster: Option<String>,
+    /// Set while a failover manager is about to replace a primary that does not respond: a sentence
+    /// that says when.
+    #[serde(skip)]
+    pub automatic_failover: Option<String>,
     /// The data and the votes that members share. The same part may be listed as each of its
     /// members reports it.
     #[serde(skip)]
@@ -144,6 +148,7 @@ impl Topology {
             upstream: None,
             title: None,
             cluster: None,
+            automatic_failover: None,
             parts: Vec::new(),
             objections: Vec::new(),
             findings: Vec::new(),

@@ -172,6 +172,10 @@ impl CommandLine {
         })
     }
 
+    pub(super) fn is_status(&self) -> bool {
+        matches!(&self.calls[..], [call] if call.arguments.starts_with("stateful status "))
+    }
+
     /// The line as the user types it.
     pub fn render(&self, flags: &Flags) -> String {
         self.calls.iter().map(|call| call.render(flags)).join(" ")

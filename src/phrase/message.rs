@@ -91,6 +91,14 @@ impl Text {
         })
     }
 
+    /// Whether it sends the reader to `status`.
+    pub(crate) fn refers_to_status(&self) -> bool {
+        self.pieces.iter().any(|piece| match piece {
+            Piece::Prose(_) => false,
+            Piece::Command(command) => command.is_status(),
+        })
+    }
+
     pub fn join(texts: &[Self], separator: &str) -> Self {
         let mut joined = Self::default();
         for (index, text) in texts.iter().enumerate() {

@@ -29,7 +29,7 @@ pub use operations::promote::checks::check_failover_permitted;
 pub use operations::promote::recover::{Position, Source, positions};
 pub use operations::promote::{
     Candidate, Choice, Method, Promote, candidates, choose_method, measure_data_loss,
-    no_candidate_refusal, no_replica, promote, promoted_set,
+    no_candidate_refusal, no_replica, promote, promoted_set, restarting_replicas,
 };
 pub use operations::recreate::{self, plan_recreation};
 pub use operations::resize::{ContainerResize, ContainerSizes, resize_containers};

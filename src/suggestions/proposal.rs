@@ -152,7 +152,9 @@ fn judge(command: &str, objections: &[Objection]) -> Verdict {
         objections.first(),
     ) {
         (Some(Objection { reason, fix, .. }), _) => {
-            let fix = fix.as_ref().map_or_default(|fix| text!("; {}", fix));
+            // The user is reading `status` already.
+            let fix = fix.as_ref().filter(|fix| !fix.refers_to_status());
+            let fix = fix.map_or_default(|fix| text!("; {}", fix));
             Verdict::Withheld(text!("`{command}` refuses that now: {reason}{}", fix))
         }
         (None, Some(first)) => Verdict::Withheld(text!(
@@ -463,6 +465,10 @@ impl Proposals<'_> {
                     may_exchange: true,
                     ..Promote::default()
                 };
+                // The command waits for them, and then has the answers that are missing now.
+                if !planner::restarting_replicas(&promoted(&request)?, &request).is_empty() {
+                    return Some(Vec::new());
+                }
                 if let Ok(Choice::Method(method)) =
                     planner::choose_method(&situation, None, &request)
                 {

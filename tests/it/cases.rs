@@ -166,6 +166,10 @@ fn faults(case: &Case, reports: &[Value]) -> Vec<String> {
             cause["next"].is_string() || !options.is_empty(),
             format!("no remedy for {}", id(cause)),
         );
+        for action in options.iter().filter_map(|one| one["action"].as_str()) {
+            let is_circle = action.contains("`kubectl stateful status");
+            require(!is_circle, format!("refers to itself: {action}"));
+        }
         for command in options
             .iter()
             .map(|option| &option["command"])

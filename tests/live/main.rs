@@ -74,6 +74,7 @@ mod redis_failover;
 mod redis_sentinel;
 mod resize;
 mod restart;
+mod restarting_replicas;
 mod rethinkdb;
 mod rollout;
 mod scale_down;

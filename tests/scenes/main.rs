@@ -128,6 +128,7 @@ mod refusals;
 mod related_objects;
 mod resize;
 mod restart;
+mod restarting_replicas;
 mod rollout;
 mod routes;
 mod runs;

@@ -50,6 +50,7 @@ pub(crate) fn head(
         version: topology.version.clone(),
         primaries: primaries(topology, no_pods),
         cluster: topology.cluster.clone(),
+        automatic_failover: topology.automatic_failover.clone(),
         timeline: timeline(topology),
         sync: topology.sync.clone(),
         sessions: sessions(topology, no_pods),

@@ -106,6 +106,9 @@ pub struct Head {
     pub primaries: Known<Vec<PodName>>,
     /// The state of the cluster as the engine reports it.
     pub cluster: Option<String>,
+    /// When a failover manager will replace the primary, if that is about to happen.
+    #[serde(skip)]
+    pub automatic_failover: Option<String>,
     /// The timeline of the primary.
     pub timeline: Option<u32>,
     /// The rule for synchronous replication.

@@ -215,9 +215,7 @@ pub(crate) fn killing_probe<'a>(
     pod: &'a Pod,
     container: &ContainerState,
 ) -> Option<String> {
-    // A clean shutdown, SIGKILL, SIGTERM.
-    state::last_end(container)
-        .filter(|end| [0, 137, 143].contains(&end.exit_code) && end.reason != "OOMKilled")?;
+    state::last_end(container).filter(|end| end.is_by_kubelet())?;
     probe_failure(index, pod, &["Liveness", "Startup"])
 }
 

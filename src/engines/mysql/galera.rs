@@ -32,6 +32,7 @@ pub(super) fn topology(workload: &Workload, probed_pods: &ProbedPods<'_>) -> Top
     });
     Topology {
         authority: Authority::Unknown,
+        automatic_failover: None,
         has_lost_majority: false,
         separation: None,
         version: version(probed_pods, None),

@@ -29,6 +29,7 @@ pub(super) fn topology(probed_pods: &ProbedPods<'_>) -> Topology {
     let upstream = upstream(probed_pods);
     Topology {
         authority: Authority::Unknown,
+        automatic_failover: None,
         has_lost_majority: false,
         separation: None,
         version: version(

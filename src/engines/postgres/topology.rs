@@ -93,6 +93,7 @@ pub(in crate::engines) fn topology(probed_pods: &ProbedPods<'_>) -> Topology {
     let upstream = upstream(probed_pods);
     let mut topology = Topology {
         authority: Authority::Unknown,
+        automatic_failover: None,
         has_lost_majority: false,
         separation: None,
         version: version(probed_pods, &primary),

@@ -5,6 +5,7 @@
 //! sentinels only add whether a failover is possible. `tests/data/redis` was recorded from Redis
 //! 7.0.15 and Valkey 8.1.
 
+mod automatic_failover;
 pub(super) mod clients;
 mod cluster;
 mod cluster_addition;

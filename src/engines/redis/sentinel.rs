@@ -11,6 +11,9 @@ use crate::model::{Known, Objection, Part, PartCopy, Pod, ProbeOutput, Rule};
 /// A sentinel sends `INFO` to its master every 10 s.
 const MAX_INFO_AGE_MS: u64 = 12_000;
 
+/// A sentinel sends `PING` to its master every second.
+const MAX_PING_AGE_MS: u64 = 2_000;
+
 /// What `sentinels.sh` prints for a sentinel in another pod that it cannot reach.
 const SILENT: &str = "it does not respond";
 
@@ -26,6 +29,9 @@ pub(super) struct MonitoredMaster {
     has_reached_master: bool,
     /// Number of sentinels that must agree that the master is down.
     pub(super) quorum: u32,
+    /// The time until this sentinel considers its master down, if that has stopped answering; 0 if
+    /// it does already.
+    pub(super) down_in_ms: Option<u64>,
     /// Whether a failover is running.
     pub(super) failover_in_progress: bool,
     /// The replicas that the sentinel lists, including those that disconnected long ago.
@@ -124,6 +130,7 @@ fn monitored(parts: &BTreeMap<&str, &str>, at: &str) -> Result<Vec<MonitoredMast
             master: record.address()?,
             has_reached_master: record.has_answered(),
             quorum: record.text("quorum")?.parse().ok()?,
+            down_in_ms: record.down_in_ms(),
             failover_in_progress: record
                 .text("flags")?
                 .split(',')
@@ -231,6 +238,12 @@ impl<'a> Record<'a> {
         let age_ms = self.text("info-refresh").and_then(|age| age.parse().ok());
         self.text("runid") != Some("")
             || age_ms.is_some_and(|age| (1..=MAX_INFO_AGE_MS).contains(&age))
+    }
+
+    fn down_in_ms(&self) -> Option<u64> {
+        let number = |name| self.text(name)?.parse::<u64>().ok();
+        let silence = number("last-ok-ping-reply").filter(|age| *age > MAX_PING_AGE_MS)?;
+        Some(number("down-after-milliseconds")?.saturating_sub(silence))
     }
 
     fn address(&self) -> Option<Address> {

@@ -285,9 +285,17 @@ impl Server {
         if let Some(offset) = self.comparable_offset(other) {
             return Some(offset > other.offset);
         }
+        if self.has_restarted_empty() {
+            return Some(false);
+        }
         let has_restarted =
             [self, other].iter().any(|one| one.offset <= 1) && self.has_aof && other.has_aof;
         has_restarted.then_some(self.keys.value()? > other.keys.value()?)
+    }
+
+    /// Whether it has no data, and has received none since its start.
+    pub(super) fn has_restarted_empty(&self) -> bool {
+        self.offset <= 1 && self.keys == Known::Value(0)
     }
 
     /// Returns its replication offset, if it can be compared with the other server's.

@@ -24,7 +24,7 @@ pub(super) struct Details {
     /// sentinel.
     pub(super) sentinel: Option<Result<Vec<MonitoredMaster>, String>>,
     /// Its master, as each of the sentinels in other pods reports it.
-    outside: Option<Result<Vec<MonitoredMaster>, String>>,
+    pub(super) outside: Option<Result<Vec<MonitoredMaster>, String>>,
 }
 
 pub(super) fn read_pods<'a>(pods: &[&'a Pod], outputs: &[&ProbeOutput]) -> ProbedPods<'a> {
@@ -129,6 +129,7 @@ fn master_and_replicas(workload: &Workload, probed_pods: &ProbedPods<'_>) -> Top
             .map(|probed| member(probed, probed_pods, &master))
             .collect(),
         cluster: summary(upstream.as_deref(), probed_pods),
+        automatic_failover: super::automatic_failover::announcement(probed_pods),
         upstream,
         parts: sentinel_votes(probed_pods),
         objections: probed_pods

@@ -106,6 +106,8 @@ pub(super) fn write_details(
             ("managed", report.head.owner.as_ref().map_or_default(owner)),
         ]);
     }
+    let automatic = report.head.automatic_failover.clone();
+    lines.extend(automatic.map(|when| ("failover", when)));
     lines.extend(
         report
             .is_healthy()

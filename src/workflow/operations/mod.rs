@@ -15,6 +15,7 @@ pub(crate) mod recreate;
 pub(crate) mod report;
 pub(crate) mod resize;
 pub(crate) mod restart;
+mod restarting;
 pub(crate) mod resume;
 pub(crate) mod scale;
 pub(crate) mod status;

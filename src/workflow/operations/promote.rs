@@ -122,7 +122,12 @@ async fn promote_in(runner: Runner<'_>, target: &Target, given: Request) -> Resu
         request,
     };
     let context = runner.context;
-    let situation = command.situation(&snapshot)?;
+    // The run that a failover supersedes was judged by the first snapshot, and borrows it.
+    let current = Box::pin(command.await_replicas(snapshot.clone())).await?;
+    let situation = command.situation(&current)?;
+    if is_failover && let Some(automatic) = &situation.topology.automatic_failover {
+        context.ui.status(automatic);
+    }
     let choice = choose_method(&situation, requested, request)
         .map_err(|refusal| runner.refusal_failure(&refusal))?;
     match choice {
@@ -189,6 +194,10 @@ fn requested_member(
 
 impl Promotion<'_> {
     async fn read(&self) -> Result<Snapshot, Failure> {
+        Box::pin(self.await_replicas(self.read_once().await?)).await
+    }
+
+    pub(super) async fn read_once(&self) -> Result<Snapshot, Failure> {
         let is_failover = self.request.failover.is_some();
         Ok(with_permissions(self.runner.cluster, self.reader.read().await?, is_failover).await)
     }

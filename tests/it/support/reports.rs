@@ -448,6 +448,7 @@ pub(crate) fn head(name: &str, verdict: &str) -> Head {
         classes: vec!["fast-local".to_owned()],
         pinned_to_nodes: Known::Value(true),
         pdbs: Known::Value(vec![pdb(1)]),
+        automatic_failover: None,
         verdict: Assessment {
             alarm: None,
             safe_to_stop: verdict.to_owned(),

@@ -148,7 +148,18 @@ impl Failover<'_> {
     ) -> Vec<Objection> {
         let name = self.candidate_name();
         let unknown = |reason| Rule::NotRead.unknown(reason);
-        // An offset of 0 or 1 means that the replica restarted without its data, or never had any.
+        if self.candidate.has_restarted_empty() {
+            let reason = format!("{name} has no keys, and has received none since it started");
+            return vec![
+                unknown(reason)
+                    .requirement("the other members would resync from an empty master")
+                    .fix(format!(
+                        "promote a replica that has data, or bring {} back",
+                        self.failed_primary.pod
+                    )),
+            ];
+        }
+        // An offset of 0 or 1 means that the replica has lost its position in a restart.
         if self.candidate.offset <= 1
             && !(self.candidate.has_aof
                 && self.candidate.keys.value().is_some_and(|keys| *keys > 0))

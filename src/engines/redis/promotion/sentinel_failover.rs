@@ -1,5 +1,5 @@
 //! Failover with Sentinel when the sentinels have not replaced the failed master by themselves: too
-//! few of them agreed.
+//! few of them respond, or their time has not passed yet.
 //!
 //! `SENTINEL FAILOVER` needs no agreement. The sentinel makes the old master a replica as soon as
 //! that responds. So its pod is deleted only after the promotion, and may start again immediately.
@@ -13,7 +13,7 @@ use super::sentinel_switchover::{FAILOVER, HIGHEST_PRIORITY, STEP_TIMEOUT, check
 use crate::engine_api::promotion::step;
 use crate::engine_api::{FailoverDetails, MemberServer, Promotion, Redirect, Rejoin, Unreplicated};
 use crate::engines::redis::topology::ProbedPod;
-use crate::engines::redis::{modules, operations};
+use crate::engines::redis::{automatic_failover, modules, operations};
 use crate::model::{Objection, Rule};
 use crate::phrase::{Text, text};
 use crate::plan::{AppliedWhen, Effect, Process, Step, Undo};
@@ -56,15 +56,16 @@ pub(super) fn promotion(failover: &Failover<'_>) -> Promotion<FailoverDetails> {
     }
 
     let name = sentinel.probed.name();
+    let shortage = automatic_failover::shortage(failover.probed_pods);
     Promotion {
         notes: vec![
             SAVES_PASSWORDS.into(),
             Text::from("clients that use Sentinel get the address of the new master from it"),
             text!(
                 "the sentinels make {} a replica when it restarts, and discard data that exists \
-                 only there; too few sentinels agreed on an automatic failover: check which ones \
-                 are missing, and the quorum",
-                failover.failed_primary.pod
+                 only there{}",
+                failover.failed_primary.pod,
+                shortage.map_or_default(|shortage| format!("; {shortage}"))
             ),
         ],
         interim_notes: vec![text!(

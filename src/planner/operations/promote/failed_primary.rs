@@ -315,10 +315,16 @@ fn is_left_by_exchange(situation: &Situation<'_>, member: &PodName, primary: &Po
     })
 }
 
-/// Refuses a failover without some replicas, unless the user accepts that.
-pub(super) fn check_unreachable(situation: &Situation<'_>, failed: &PodName) -> Option<Objection> {
+/// The replicas that do not respond, and may have newer data than the others.
+pub(super) fn missed_replicas(situation: &Situation<'_>, failed: &PodName) -> Vec<PodName> {
     let mut replicas = unreachable_replicas(situation, failed);
     replicas.retain(|replica| !is_left_by_exchange(situation, replica, failed));
+    replicas
+}
+
+/// Refuses a failover without some replicas, unless the user accepts that.
+pub(super) fn check_unreachable(situation: &Situation<'_>, failed: &PodName) -> Option<Objection> {
+    let replicas = missed_replicas(situation, failed);
     if replicas.is_empty() {
         return None;
     }
