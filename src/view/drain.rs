@@ -10,7 +10,7 @@ use super::table::{self, Cell, Column};
 use super::{Screen, phases, refusal};
 use crate::model::{Namespace, NodeName};
 use crate::phrase::{Flags, count, kubectl};
-use crate::plan::{Account, Consequences, Goal, Plan, Summary};
+use crate::plan::{Account, Consequences, Goal, Plan, Stage, Summary};
 use crate::planner::drain::{Clients, Departure, Switchover, Way};
 
 /// The databases that have members on a node.
@@ -231,6 +231,8 @@ fn notes(outline: &Outline, flags: &Flags) -> Vec<String> {
             .filter(|member| member.way == Way::Migrate);
         moved.filter(|member| member.objections.is_empty()).count() > 1
     });
+    let mut swaps = outline.plans().filter_map(|plan| plan.stage(Stage::Swap));
+    let copies = swaps.any(|(_, relocation)| !relocation.empty);
     let ways = [
         exchanges.then(|| {
             format!("A replica that gives its volumes to the primary gets those on {node}.")
@@ -241,7 +243,7 @@ fn notes(outline: &Outline, flags: &Flags) -> Vec<String> {
                  will not come back, use --for-good: that moves their data."
             )
         }),
-        has(Way::Migrate).then(|| {
+        copies.then(|| {
             format!("Local volumes are copied one member at a time; the old ones stay on {node}.")
         }),
         moves_several

@@ -234,7 +234,7 @@ fn a_healthy_ring() {
       network   ordinals 1-3, service/ca: 3/3 names resolve
       sessions  0 open, 0 active
       rollout   complete; pdb/ca allows 1 disruption
-      unchecked whether the data is on a PVC, when the database was created
+      unchecked whether the data is on a PVC, whether it has ever started empty
 
     POD    READY   ROLE   SHARE               SESSIONS   PVC         SAFE
     ca-1   yes     UN     95.71 KiB, 100.0%   0 (0)      data-ca-1   yes
@@ -258,9 +258,9 @@ fn a_ring_during_a_decommission() {
                 response within 5s)
 
     POD    READY   ROLE   SHARE       SESSIONS   PVC         SAFE
-    ca-1   yes     UN     25.35 MiB   4 (?)      data-ca-1   no (1,2,3)
+    ca-1   yes     UN     25.35 MiB   4          data-ca-1   no (1,2,3)
     ca-2   yes     UN     23.37 MiB   unknown    data-ca-2   unknown (4)
-    ca-3   yes     UL     29.89 MiB   4 (?)      data-ca-3   no (1,2,3)
+    ca-3   yes     UL     29.89 MiB   4          data-ca-3   no (1,2,3)
 
     (1) ca-3 (UL) is joining, leaving or moving
     (2) keyspace k1 would lose quorum: 0 of 1 replica would remain
@@ -296,9 +296,9 @@ fn a_ring_after_a_decommission() {
       pods      safe to stop: ca-3
 
     POD    READY   ROLE             SHARE       SESSIONS   PVC         SAFE
-    ca-1   yes     UN               39.23 MiB   3 (?)      data-ca-1   no (1,2)
-    ca-2   yes     UN               23.37 MiB   3 (?)      data-ca-2   no (1,2)
-    ca-3   yes     decommissioned   -           3 (?)      data-ca-3   yes
+    ca-1   yes     UN               39.23 MiB   3          data-ca-1   no (1,2)
+    ca-2   yes     UN               23.37 MiB   3          data-ca-2   no (1,2)
+    ca-3   yes     decommissioned   -           3          data-ca-3   yes
 
     (1) keyspace k1 would lose quorum: 0 of 1 replica would remain
     (2) keyspaces k2 and shop would lose quorum: 1 of 2 replicas would remain
@@ -329,8 +329,8 @@ fn a_healthy_cluster_of_nodes_with_roles() {
       network   ordinals 1-3, service/os: 3/3 names resolve
       sessions  0 open, 0 active
       rollout   complete; pdb/os allows 1 disruption
-      unchecked whether the data is on a PVC, when the database was created, members
-                outside these pods
+      unchecked whether the data is on a PVC, whether it has ever started empty,
+                members outside these pods
 
     POD    READY   ROLE    SHARE      SESSIONS   PVC         SAFE
     os-1   yes     dimr*   4 shards   0 (0)      data-os-1   yes
@@ -347,8 +347,8 @@ fn a_healthy_cluster_of_nodes_with_roles() {
       network   ordinals 1-3, service/os: 3/3 names resolve
       sessions  0 open, 0 active
       rollout   complete; pdb/os allows 1 disruption
-      unchecked whether the data is on a PVC, when the database was created, members
-                outside these pods
+      unchecked whether the data is on a PVC, whether it has ever started empty,
+                members outside these pods
 
     POD    READY   ROLE    SHARE      SESSIONS   PVC         IP           DNS                RESTARTS   SAFE
     os-1   yes     dimr*   4 shards   0 (0)      data-os-1   127.0.0.21   os-1.os.shop.svc   0          yes

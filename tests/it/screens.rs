@@ -158,8 +158,8 @@ fn a_broken_database_at_80_columns() {
 
     POD   READY        ROLE     LAG      SESSIONS  PVC        NODE    SAFE
     db-0  terminating  unknown  unknown  unknown   data-db-0  node-1  no (1,2)
-    db-1  yes          replica  0B ?     4 (0)     data-db-1  node-2  no (2,3)
-    db-2  yes          replica  2Mi ?    0 (0)     data-db-2  node-3  no (2,3)
+    db-1  yes          replica  0B       4 (0)     data-db-1  node-2  no (2,3)
+    db-2  yes          replica  2Mi      0 (0)     data-db-2  node-3  no (2,3)
 
     (1) it is already terminating
     (2) there is no primary: this may be the newest copy
@@ -201,8 +201,8 @@ fn a_broken_database_in_colour() {
 
     ^[2mPOD^[0m   ^[2mREADY^[0m        ^[2mROLE^[0m     ^[2mLAG^[0m      ^[2mSESSIONS^[0m  ^[2mPVC^[0m        ^[2mNODE^[0m    ^[2mSAFE^[0m
     db-0  ^[31mterminating^[0m  ^[38;5;136munknown^[0m  ^[2munknown^[0m  ^[2munknown^[0m   data-db-0  node-1  ^[38;5;136mno (1,2)^[0m
-    db-1  yes          replica  0B ?     4 (0)     data-db-1  node-2  ^[38;5;136mno (2,3)^[0m
-    db-2  yes          replica  2Mi ?    0 (0)     data-db-2  node-3  ^[38;5;136mno (2,3)^[0m
+    db-1  yes          replica  0B       4 (0)     data-db-1  node-2  ^[38;5;136mno (2,3)^[0m
+    db-2  yes          replica  2Mi      0 (0)     data-db-2  node-3  ^[38;5;136mno (2,3)^[0m
 
     ^[2m(1) ^[0mit is already terminating
     ^[2m(2) ^[0mthere is no primary: this may be the newest copy
@@ -239,8 +239,8 @@ fn a_broken_database_with_everything() {
 
     POD    READY         ROLE      LAG       POSITION    TIMELINE   SESSIONS   PVC         CLASS        ACCESS   RECLAIM   USED          SIZE   PV                                         NODE     ZONE   IP           DNS                REVISION       RESTARTS   SAFE
     db-0   terminating   unknown   unknown   -           -          unknown    data-db-0   fast-local   RWO      Delete    unknown       20Gi   pvc-93651c5a-7b1e-4f5e-9a43-2f1d1c0c7a11   node-1   a      10.42.0.10   -                  db-6d5f8b7c9   0          no (1,2)
-    db-1   yes           replica   0B ?      0/5A2D1F8   4          4 (0)      data-db-1   fast-local   RWO      Delete    2.3Gi (12%)   20Gi   pvc-93651c5a-7b1e-4f5e-9a43-2f1d1c0c7a11   node-2   b      10.42.1.11   db-1.db.shop.svc   db-6d5f8b7c9   0          no (2,3)
-    db-2   yes           replica   2Mi ?     0/48F0000   4          0 (0)      data-db-2   fast-local   RWO      Delete    2.3Gi (12%)   20Gi   pvc-93651c5a-7b1e-4f5e-9a43-2f1d1c0c7a11   node-3   c      10.42.2.12   db-2.db.shop.svc   db-6d5f8b7c9   0          no (2,3)
+    db-1   yes           replica   0B        0/5A2D1F8   4          4 (0)      data-db-1   fast-local   RWO      Delete    2.3Gi (12%)   20Gi   pvc-93651c5a-7b1e-4f5e-9a43-2f1d1c0c7a11   node-2   b      10.42.1.11   db-1.db.shop.svc   db-6d5f8b7c9   0          no (2,3)
+    db-2   yes           replica   2Mi       0/48F0000   4          0 (0)      data-db-2   fast-local   RWO      Delete    2.3Gi (12%)   20Gi   pvc-93651c5a-7b1e-4f5e-9a43-2f1d1c0c7a11   node-3   c      10.42.2.12   db-2.db.shop.svc   db-6d5f8b7c9   0          no (2,3)
 
     (1) it is already terminating
     (2) there is no primary: this may be the newest copy
@@ -268,8 +268,8 @@ fn a_broken_database_with_everything() {
 fn a_broken_database_for_scripts() {
     insta::assert_snapshot!(status::render(&[reports::broken()], NO_HEADERS, &AT_80), @"
     db-0   terminating   unknown   -   unknown   unknown   data-db-0   unknown   20Gi   node-1   a   no
-    db-1   yes           replica   -   0B ?      4 (0)     data-db-1   12%       20Gi   node-2   b   no
-    db-2   yes           replica   -   2Mi ?     0 (0)     data-db-2   12%       20Gi   node-3   c   no
+    db-1   yes           replica   -   0B        4 (0)     data-db-1   12%       20Gi   node-2   b   no
+    db-2   yes           replica   -   2Mi       0 (0)     data-db-2   12%       20Gi   node-3   c   no
     ");
 }
 

@@ -207,7 +207,8 @@ fn the_plan_estimates_the_pause_from_the_last_start() {
         (["restart", "db-0", "--dry-run"], 37),
     ] {
         let shown = scene.run(&command).expect_exit(0);
-        let estimate = format!("(about {seconds}s); up to 30 s less via service/db-rw");
+        let estimate =
+            format!("(about {seconds}s); clients of service/db-rw can write up to 30 s sooner");
         assert!(shown.contains(&estimate), "{shown:?}");
     }
 }

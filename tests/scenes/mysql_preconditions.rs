@@ -97,7 +97,8 @@ fn an_exchange_without_gtids_promises_no_complete_data_and_awaits_no_delay() {
     let scene = mysql("delayed", |_, text| without_gtids(&text));
     let shown = scene.run(&PROMOTE).expect_exit(0);
     assert!(
-        shown.contains("errant writes") && !shown.contains("no data loss"),
+        shown.contains("directly to the replica cannot be detected")
+            && !shown.contains("no data loss"),
         "{shown:?}"
     );
     let steps = steps_of(&scene.plan(&PROMOTE[..4])).to_string();

@@ -34,7 +34,7 @@ pub(super) fn of(
             topology
                 .serving()
                 .all(|member| member.initialised.is_none()),
-            "when the database was created",
+            "whether it has ever started empty",
         ),
         (lists_others, "members outside these pods"),
         (

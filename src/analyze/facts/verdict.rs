@@ -2,9 +2,9 @@
 
 use super::context::DatabaseContext;
 use super::leadership::{Leadership, ReplicationState};
-use super::{Assessment, Facts, Row, Safe};
+use super::{Assessment, Facts, PodState, Row, Safe};
 use crate::analyze::names;
-use crate::model::{Code, Resource, Severity, Topology};
+use crate::model::{Code, Resource, Rule, Severity, Topology};
 
 /// The verdict if no pod is safe to stop.
 const NONE_SAFE: &str = "no pod is safe to stop";
@@ -116,6 +116,15 @@ fn safe_pods(rows: &[&Row]) -> String {
 
 /// Why no pod is safe to stop. Rows with unknown facts count only where no row has a known reason.
 fn why_none(rows: &[&Row]) -> String {
+    let costs_only_redundancy = |row: &&Row| match &row.safe {
+        Safe::No(blockers) => blockers.iter().all(|one| one.rule == Rule::LastReplica),
+        Safe::Yes | Safe::Unknown(_) => false,
+    };
+    if rows.iter().all(|row| row.state == PodState::Ready) && rows.iter().any(costs_only_redundancy)
+    {
+        return "a replica can stop, but its primary has no other one".to_owned();
+    }
+
     let unknown = rows.iter().find_map(|row| match &row.safe {
         Safe::Unknown(blockers) => blockers.first(),
         Safe::Yes | Safe::No(_) => None,

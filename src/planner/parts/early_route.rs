@@ -34,9 +34,9 @@ pub(crate) fn saving(situation: &Situation<'_>, member: &PodName) -> Option<Stri
         " (replicas follow later)"
     };
     Some(format!(
-        "; up to {} s less via {}{replicas}",
-        delay_seconds(situation, member),
-        route.service_names()
+        "; clients of {} can write up to {} s sooner{replicas}",
+        route.service_names(),
+        delay_seconds(situation, member)
     ))
 }
 

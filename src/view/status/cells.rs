@@ -59,8 +59,8 @@ pub(super) fn lag(row: &Row, engine_known: bool) -> Cell {
 fn measured_lag(lag: &Lag) -> Cell {
     match (lag.bytes.value(), lag.delay_ms.value()) {
         (None, None) => Cell::unknown(),
-        (Some(bytes), None) => Cell::new(format!("{} ?", phrase::bytes(*bytes))),
-        (None, Some(delay)) => Cell::new(format!("? {}", phrase::delay(*delay))),
+        (Some(bytes), None) => Cell::new(phrase::bytes(*bytes)),
+        (None, Some(delay)) => Cell::new(phrase::delay(*delay)),
         (Some(bytes), Some(delay)) => Cell::new(format!(
             "{} {}",
             phrase::bytes(*bytes),
@@ -69,27 +69,24 @@ fn measured_lag(lag: &Lag) -> Cell {
     }
 }
 
-/// All sessions, with the active ones in parentheses.
+/// All sessions, with the active ones in parentheses if the state of each is known.
 pub(super) fn sessions(sessions: Sessions) -> String {
-    format!("{} ({})", sessions.total(), active(sessions))
-}
-
-/// The active sessions; unknown if some sessions have no known state.
-fn active(sessions: Sessions) -> String {
-    if sessions.unclassified == 0 {
-        sessions.active.to_string()
-    } else {
-        "?".to_owned()
+    if sessions.unclassified > 0 {
+        return sessions.total().to_string();
     }
+    format!("{} ({})", sessions.total(), sessions.active)
 }
 
 /// Like [`sessions`], with those that are idle in a transaction and may hold locks.
-pub(super) fn sessions_wide(sessions: Sessions) -> String {
-    let idle = match sessions.idle_in_transaction {
-        0 => String::new(),
-        some => format!(", {some} idle in tx"),
-    };
-    format!("{} ({}{idle})", sessions.total(), active(sessions))
+pub(super) fn sessions_wide(all: Sessions) -> String {
+    let (total, idle) = (all.total(), all.idle_in_transaction);
+    if idle == 0 {
+        sessions(all)
+    } else if all.unclassified > 0 {
+        format!("{total} ({idle} idle in tx)")
+    } else {
+        format!("{total} ({}, {idle} idle in tx)", all.active)
+    }
 }
 
 pub(super) fn describe_sessions(sessions: Sessions) -> String {

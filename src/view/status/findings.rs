@@ -2,7 +2,7 @@
 
 use super::Omit;
 use crate::analyze::report::{MergedFinding, Report};
-use crate::model::{Code, Severity};
+use crate::model::{Call, Code, Command, Severity};
 use crate::view::paragraph::{self, Paragraph};
 use crate::view::style::{CRITICAL, DIM, HEADLINE, PLAIN, WARNING};
 use crate::view::{Layout, Screen, Width};
@@ -28,6 +28,29 @@ fn can_wait(finding: &MergedFinding, report: &Report) -> bool {
         && report.causes().any(is_broken)
 }
 
+/// Whether a problem gets only one line, so that the first one stays on the screen.
+fn is_lesser(problem: &MergedFinding, report: &Report, omit: Omit) -> bool {
+    let Some(first) = report.first_problem() else {
+        return false;
+    };
+    if std::ptr::eq(first, problem) {
+        return false;
+    }
+    // No other change can start before a run has ended.
+    if omit >= Omit::Warnings && problem.severity > first.severity {
+        return problem.code != Code::UnfinishedRun;
+    }
+    let is_shown = |cure: &Command| cures(first).any(|other| other == cure);
+    omit >= Omit::LaterProblems && cures(problem).all(is_shown)
+}
+
+/// The commands of a finding that change something.
+fn cures(finding: &MergedFinding) -> impl Iterator<Item = &Command> {
+    let of_options = finding.options.iter().flat_map(|option| &option.command);
+    let all = finding.next.iter().chain(of_options);
+    all.filter(|command| !matches!(command.calls[..], [Call::Read(..)]))
+}
+
 /// Writes the notes, a running change and the problems, so that the last command on the screen is
 /// one that helps.
 pub(super) fn write(
@@ -50,6 +73,7 @@ pub(super) fn write(
             || is_running_change(note)
             || is_urgent && note.code == Code::PdbMissing)
     });
+    notes.extend(problems.extract_if(.., |problem| is_lesser(problem, report, omit)));
     for causes in [notes, Vec::from_iter(running_change(report)), problems] {
         let indent = causes
             .iter()
@@ -57,7 +81,8 @@ pub(super) fn write(
             .max()
             .unwrap_or_default();
         for (index, cause) in causes.into_iter().enumerate() {
-            if index == 0 || cause.severity != Severity::Note {
+            let is_block = cause.severity != Severity::Note && !is_lesser(cause, report, omit);
+            if index == 0 || is_block {
                 out.push('\n');
             }
             Block {
@@ -95,8 +120,9 @@ impl Block<'_> {
         let (indent, is_wide) = (self.indent, self.layout.width == Width::Wide);
         let (word, prefix_style) = label(cause);
         let prefix = format!("{word:indent$}");
-        let is_brief =
-            self.omit >= Omit::Explanations && (!cause.is_essential() || can_wait(cause, report));
+        let is_minor = !cause.is_essential() || can_wait(cause, report);
+        let is_brief = (self.omit >= Omit::Explanations && is_minor)
+            || (cause.severity != Severity::Note && is_lesser(cause, report, self.omit));
         let with_code = |finding: &MergedFinding| format!("{} [{}]", finding.message, finding.code);
         let message = if is_wide {
             with_code(cause)

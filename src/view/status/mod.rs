@@ -30,8 +30,12 @@ enum Omit {
     Consequences,
     /// Warnings of risks, while something is broken.
     Risks,
+    /// All but the first line of warnings, while something is critical.
+    Warnings,
     /// The commands of later options that take several lines.
     LongCommands,
+    /// All but the first line of later problems, unless they have a cure of their own.
+    LaterProblems,
 }
 
 /// Writes the screen of one database, from the reports of its StatefulSets.
@@ -74,13 +78,15 @@ pub fn render(sets: &[Report], layout: Layout, screen: &Screen) -> String {
         Omit::Notes,
         Omit::Consequences,
         Omit::Risks,
+        Omit::Warnings,
+        Omit::LongCommands,
     ]
     .into_iter()
     .find(fits);
     draw(
         report,
         sets,
-        omit.unwrap_or(Omit::LongCommands),
+        omit.unwrap_or(Omit::LaterProblems),
         layout,
         screen,
     )

@@ -31,7 +31,8 @@ impl Clearance {
 }
 
 impl Runner<'_> {
-    /// Runs the preflight for runs of one database. A client-side dry run checks only permissions.
+    /// Runs the preflight for runs of one database. A client-side dry run checks only permissions,
+    /// the data and the owners of files.
     pub(crate) async fn preflight(
         &self,
         runs: &[Remaining<'_>],

@@ -108,7 +108,12 @@ impl Runner<'_> {
         match event {
             Event::Done { .. } if is_brief => {}
             Event::Done { step, .. } => {
-                self.context.ui.status(&line);
+                // A line for each step would push the plan off the screen.
+                if !self.context.ui.shows_progress()
+                    || self.settings.detail() == plan::Detail::Checks
+                {
+                    self.context.ui.status(&line);
+                }
                 if let Some(line) = event::service_restored(*step, plan, (self.context.now)()) {
                     self.context.ui.status(&line);
                 }

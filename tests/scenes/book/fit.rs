@@ -24,7 +24,7 @@ fn screen(scene: &Scene, arguments: &str) -> String {
 
 #[test]
 #[ignore = "needs kubectl"]
-fn the_status_of_three_members_with_at_most_one_trouble_fits() {
+fn the_status_of_three_members_fits_with_all_their_troubles() {
     let (scene, mut screens) = (scenes::named("examples"), Vec::new());
     for file in std::fs::read_dir(format!("{ROOT}/tests/cases"))
         .unwrap()
@@ -37,13 +37,8 @@ fn the_status_of_three_members_with_at_most_one_trouble_fits() {
             ))
             .stdout;
         let list: serde_json::Value = serde_json::from_str(&list).unwrap();
-        let causes = std::fs::read_to_string(&file)
-            .unwrap()
-            .matches("# cause:")
-            .count();
         if let [report] = &list["items"].as_array().unwrap()[..]
             && report["rows"].as_array().unwrap().len() <= 3
-            && causes <= 1
         {
             screens.push(screen(
                 &scene,
@@ -165,6 +160,17 @@ fn a_run_ends_with_the_new_state() {
             && end.contains("\ndb-1 "),
         "{screen}"
     );
+}
+
+#[test]
+#[ignore = "needs kubectl"]
+fn only_a_log_or_a_wide_screen_keeps_a_line_for_each_step() {
+    let line = "scale-up db --by 1 -n shop --yes --allow unknown-role";
+    let scene = || Scene::new("db", "busybox:1.37", 1);
+    let piped = scene().shell(&format!("kubectl-stateful {line}")).stderr;
+    assert!(piped.contains(": done in"), "{piped}");
+    assert!(screen(&scene(), &format!("{line} -o wide")).contains(": done in"));
+    assert!(!screen(&scene(), line).contains(": done in"));
 }
 
 #[test]

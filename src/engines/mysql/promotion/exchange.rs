@@ -170,7 +170,8 @@ fn summary(primary: &str, candidate: &Server) -> Summary {
     Summary {
         clients,
         ..Summary::of_data(format!(
-            "is complete unless the replica has errant writes (no {lack})"
+            "keeps all writes of the primary; with no {lack}, writes that went directly to the \
+             replica cannot be detected"
         ))
     }
 }

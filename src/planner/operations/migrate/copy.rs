@@ -10,8 +10,8 @@ use super::{
 };
 use crate::analyze::facts::Row;
 use crate::engine_api::FollowEmpty;
-use crate::model::{Node, NodeName, Objection, Rule, Taint};
-use crate::phrase::{Text, bytes, kubectl, quantity, text};
+use crate::model::{Node, NodeName, Objection, PodName, Rule, Taint};
+use crate::phrase::{Text, agree, bytes, kubectl, list, quantity, text};
 use crate::plan::{
     AppliedWhen, Check, Effect, MemberIs, NewVolume, ObjectRef, Outage, Pause, Phase,
     RelocatedClaim, Relocation, RelocationNode, Reversal, SetHas, Stage, Step, Timeout, Undo,
@@ -24,6 +24,7 @@ use crate::planner::parts::downtime::estimate::WhileDown;
 use crate::planner::parts::downtime::{Downtime, Start, Work};
 use crate::planner::parts::fixed_primary::check_other_primary;
 use crate::planner::parts::images::{self, Images};
+use crate::planner::parts::stop::may_stop_after;
 use crate::planner::parts::stop::outage_with;
 use crate::planner::parts::{clients, gitops, hold};
 
@@ -566,25 +567,36 @@ pub(super) fn retained_notes(situation: &Situation<'_>, relocation: &Relocation)
     copied.collect()
 }
 
-/// Notes on the other members that run on the target node.
+/// A note on the other members that run on the target node.
 pub(super) fn neighbour_notes(
     situation: &Situation<'_>,
     member: &MemberVolumes<'_>,
     target: &str,
 ) -> Vec<Text> {
     let is_on_target = |row: &Row| row.node.as_ref().is_some_and(|node| node.0 == target);
-    let neighbours = situation
+    let neighbours: Vec<PodName> = situation
         .rows()
-        .filter(|row| !is_on_target(member.row) && is_on_target(row));
-    neighbours
-        .map(|row| {
-            text!(
-                "{} runs on {target} too: a failure of that node takes both down",
-                row.pod
-            )
-            .essential()
-        })
-        .collect()
+        .filter(|row| !is_on_target(member.row) && is_on_target(row))
+        .map(|row| row.pod.clone())
+        .collect();
+    if neighbours.is_empty() {
+        return Vec::new();
+    }
+
+    let shortages = may_stop_after(situation, &member.row.pod, &neighbours);
+    let consequence = if shortages.iter().any(|one| one.rule == Rule::Quorum) {
+        "loses the quorum"
+    } else if neighbours.len() == 1 {
+        "takes both down"
+    } else {
+        "takes them all down"
+    };
+    let note = text!(
+        "{} {} on {target} too: a failure of that node {consequence}",
+        list(&neighbours),
+        agree(neighbours.len(), "runs")
+    );
+    vec![note.essential()]
 }
 
 fn notes(

@@ -135,49 +135,39 @@ fn add_taint_phase(
     }
 }
 
-/// Notes on the side effects of the taint.
+/// Notes on the side effects of the taint. They are the same for all members of the node, so that a
+/// drain shows them once.
 fn taint_notes(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Text> {
     let source = &member.node.meta.name;
     let mut notes = Vec::new();
     if let Some(since) = unreachable::last_heartbeat(situation, member.node) {
-        let seconds = unreachable::unreachable_seconds(situation, since);
-        notes.push(text!("{source} has sent no heartbeat for {seconds} s"));
+        let time = since.strftime("%F %T UTC").to_string();
+        notes.push(text!("{source} has sent no heartbeat since {time}"));
     }
 
     let taint = unreachable::taint();
-    let evicted = |pod: &&StrandedPod| {
-        pod.node == member.node.name()
-            && pod.meta.uid != member.pod.uid
-            && !pod.survives_eviction(&taint)
+    let mut evicted: Vec<&StrandedPod> = situation.snapshot.stranded_pods.iter().collect();
+    evicted.retain(|pod| pod.node == member.node.name() && !pod.survives_eviction(&taint));
+    if evicted.iter().all(|pod| pod.meta.uid == member.pod.uid) {
+        notes.push(text!("the taint deletes no other pod on {source}"));
+        return notes;
+    }
+
+    let name = |pod: &&StrandedPod| format!("{} in {}", pod.meta.name, pod.meta.namespace);
+    let names: Vec<String> = evicted.iter().map(name).collect();
+    notes.push(text!(
+        "the taint deletes all pods on {source} that do not tolerate it: {}",
+        list(&names)
+    ));
+    let is_of_other_member = |pod: &&StrandedPod| {
+        let owner = pod.meta.controller();
+        pod.meta.uid != member.pod.uid && owner.is_some_and(|owner| owner.kind == "StatefulSet")
     };
-    let evicted: Vec<&StrandedPod> = situation
-        .snapshot
-        .stranded_pods
-        .iter()
-        .filter(evicted)
-        .collect();
-    let name = |pod: &StrandedPod| format!("{} in {}", pod.meta.name, pod.meta.namespace);
-    let names: Vec<String> = evicted.iter().map(|pod| name(pod)).collect();
-    notes.push(if names.is_empty() {
-        text!("the taint deletes no other pod on {source}")
-    } else {
-        text!(
-            "the taint also deletes the other pods on {source} that do not tolerate it: {}",
-            list(&names)
-        )
-    });
-    notes.extend(evicted.iter().filter_map(|pod| {
-        let set = pod
-            .meta
-            .controller()
-            .filter(|owner| owner.kind == "StatefulSet")?;
-        Some(text!(
-            "{} belongs to statefulset/{}: it is recreated on another node if its volumes can be \
-             reattached",
-            name(pod),
-            set.name
-        ))
-    }));
+    if evicted.iter().any(is_of_other_member) {
+        notes.push(text!(
+            "those of StatefulSets start on other nodes if their volumes can be reattached"
+        ));
+    }
     notes
 }
 

@@ -112,7 +112,7 @@ fn a_node_without_heartbeat_is_tainted_once_its_name_was_typed() {
     );
     let notes = Text::join(&plan.notes, "; ").without_flags();
     for description in [
-        "node-3 has sent no heartbeat for 95 s",
+        "node-3 has sent no heartbeat since 20",
         "cleanup",
         "the taint deletes no other pod on node-3",
     ] {
@@ -315,20 +315,14 @@ fn all_pods_that_the_taint_deletes_are_listed() {
     let notes = plan(&crowd).notes;
     let ended = notes
         .iter()
-        .find(|note| note.contains("the taint also deletes"))
+        .find(|note| note.contains("the taint deletes all pods"))
         .expect("a note");
     assert!(
-        ended.ends_with(": cache-1 in web and report in web"),
+        ended.ends_with(": cache-1 in web, db-2 in shop and report in web"),
         "{ended:?}"
     );
-    let member = notes
-        .iter()
-        .find(|note| note.contains("statefulset/cache"))
-        .expect("a note");
-    assert!(
-        member.starts_with("cache-1 in web belongs to statefulset/cache"),
-        "{member:?}"
-    );
+    let is_about_members = |note: &Text| note.starts_with("those of StatefulSets start");
+    assert!(notes.iter().any(is_about_members), "{notes:?}");
 }
 
 #[test]

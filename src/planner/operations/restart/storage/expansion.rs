@@ -89,7 +89,9 @@ pub(super) fn check_claim(
                 bytes(requested)
             );
             let hint = text!(
-                "fix that, or request less than the driver has refused, or {}",
+                "fix that, or request more than {} and less than {}, or {}",
+                bytes(capacity),
+                bytes(requested),
                 copy(" --storage-class CLASS")
             );
             Some(
