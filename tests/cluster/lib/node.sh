@@ -150,7 +150,7 @@ syncFrequency: 15s
 imageGCHighThresholdPercent: 100
 Y
   # An older kubelet refuses the feature gate, and waits 10 s and more before it restarts a container again.
-  if kubernetes_at_least 1.32; then
+  if kubernetes_at_least 1.32 && [ -z "${KUBECTL_STATEFUL_DEFAULT_PERIODS-}" ]; then
     cat >>"$dir/kubelet.yaml" <<Y
 featureGates: {KubeletCrashLoopBackOffMax: true} # on by default since Kubernetes 1.35
 crashLoopBackOff: {maxContainerRestartPeriod: 1s}
