@@ -111,6 +111,15 @@ impl Cluster {
         self.errors.last.borrow().clone()
     }
 
+    /// For how long no request has reached the API server.
+    pub(crate) fn absence(&self) -> Duration {
+        let kind = self.errors.last.borrow().as_ref().and_then(Passing::of);
+        match (kind, self.errors.failing_since.get()) {
+            (Some(Passing::Absence), Some(since)) => since.elapsed(),
+            _ => Duration::ZERO,
+        }
+    }
+
     /// Pauses before another attempt, and loads the credentials again if they were rejected.
     /// Returns `false` if the error will not pass. `since` is the time of the caller's first error.
     pub(crate) async fn wait_to_retry(&self, error: &ClusterError, since: Instant) -> bool {

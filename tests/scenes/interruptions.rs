@@ -160,6 +160,22 @@ fn run_stopped_by_a_signal_can_be_resumed_or_undone() {
     assert_eq!(scene.names("pods"), ["q-0", "q-1"]);
 }
 
+/// The journal would be retried for longer than a scene may take.
+#[test]
+fn a_signal_ends_a_run_whose_api_server_is_away() {
+    let scene = scene_with_finalizer(2);
+    let running = scene.start(&SCALE_DOWN);
+    running.wait_for_text(FINALIZER_MESSAGE);
+    scene.outage(|| {
+        running.signal("TERM");
+        let output = running.wait().expect_exit(130);
+        assert!(output.contains("stateful resume q -n shop"), "{output:?}");
+    });
+    remove_finalizer(&scene, "q-1");
+    scene.run(&RESUME).expect_exit(0);
+    assert_eq!(scene.names("pods"), ["q-0"]);
+}
+
 #[test]
 fn killed_run_can_be_resumed_immediately() {
     let scene = scene_with_finalizer(2);

@@ -1,6 +1,7 @@
 //! Executes an approved plan, with its signals, and decides what follows if it stops.
 
 use std::cell::RefCell;
+use std::time::Duration;
 
 use tokio::time::Instant;
 
@@ -16,6 +17,11 @@ use crate::journal::{Journals, RunJournal};
 use crate::plan::{Approved, Event, Goal, RequiredReads, Run};
 use crate::terminal::Progress;
 use crate::workflow::hints::resume_hint;
+
+/// How long a run that was told to stop waits for the API server, outside its pause.
+const MAX_ABSENCE_AFTER_SIGNAL: Duration = Duration::from_secs(5);
+
+const ABSENCE_INTERVAL: Duration = Duration::from_millis(250);
 
 impl Runner<'_> {
     /// Runs the steps of a run whose journal is open, and handles signals until it and its
@@ -47,6 +53,7 @@ impl Runner<'_> {
             biased;
             listened = interrupt.listen(|| self.announce_stop(&current.borrow())) => listened?,
             result = Box::pin(work) => return result,
+            () = self.stopped_without_server(interrupt, &current) => {}
         }
 
         // The journal records the started steps; the lock expires.
@@ -59,6 +66,15 @@ impl Runner<'_> {
             journals.location,
             None,
         ))
+    }
+
+    /// Returns once a run that was told to stop only waits for an API server that is away. A pause
+    /// of writes is worth that wait, and the last entry of a journal is not.
+    async fn stopped_without_server(&self, interrupt: &Interrupt, current: &RefCell<Run>) {
+        interrupt.requested().await;
+        while self.cluster.absence() < MAX_ABSENCE_AFTER_SIGNAL || current.borrow().is_in_pause() {
+            tokio::time::sleep(ABSENCE_INTERVAL).await;
+        }
     }
 
     /// Executes a run, and applies its rules if it stops. `current` follows its progress, and then
