@@ -406,3 +406,20 @@ fn a_member_that_the_sentinels_list_twice_is_reported_with_its_repair() {
     let plan = scene.plan(&["promote", "node", "--to", "node-0"]);
     assert!(plan.to_string().contains("SENTINEL RESET"), "{plan}");
 }
+
+#[test]
+fn the_name_of_a_release_means_its_servers_and_not_their_sentinels() {
+    let scene = Scene::new("servers", "redis:7", 2);
+    scene.add_stateful_set("watchers", "bitnami/redis-sentinel:7", 3);
+    for set in ["statefulsets/servers", "statefulsets/watchers"] {
+        let template = serde_json::json!({"metadata": {"labels": {"release": "kv"}}});
+        scene.patch(set, serde_json::json!({"spec": {"template": template}}));
+    }
+    for (name, set) in [("kv", "servers"), ("watchers", "watchers")] {
+        let history = scene.run(&["history", name]).expect_exit(0);
+        assert!(
+            history.contains(&format!("statefulset/{set} has no run")),
+            "{history:?}"
+        );
+    }
+}

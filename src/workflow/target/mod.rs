@@ -13,6 +13,7 @@ use crate::collect::{
     Keep, ReadRequest, find_statefulset, not_found_message, read_cluster, read_deployments,
     read_statefulsets,
 };
+use crate::engines::only_sentinel;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{JournalLocation, unfinished_recreations};
 use crate::model::{PodName, Snapshot, Workload, WorkloadName};
@@ -49,8 +50,18 @@ impl Target {
             let namespace = context.namespaces.one(cluster)?;
             return Self::standalone(&WorkloadRef::of_claim(&namespace, claim), cluster).await;
         }
-        let (databases, member) =
+        let (mut databases, member) =
             resolve(name, wanted, &snapshot.workloads, context, cluster).await?;
+        // The sentinels of a release have no data, and belong to its servers.
+        let has_server = |database: &WorkloadName| {
+            let mut sets = snapshot.workloads.iter();
+            sets.any(|set| {
+                set.is_called(database) && only_sentinel(&set.template.containers).is_none()
+            })
+        };
+        if databases.iter().any(has_server) {
+            databases.retain(has_server);
+        }
         let [database] = <[WorkloadName; 1]>::try_from(databases).map_err(|several| {
             let message = format!(
                 "Helm release {} has several databases: {}",
