@@ -9,8 +9,8 @@ use serde::{Serialize, Serializer};
 
 use super::{
     ClaimName, DATA_ACCEPTED_ANNOTATION, DATABASE_ANNOTATION, EARLY_ROUTE_ANNOTATION, FENCE_LABEL,
-    HELPER_LABEL, Namespace, NodeName, OUT_OF_SERVICE_TAINT, PodName, RETAINED_LABEL, TemplateEdit,
-    Uid, VolumeName, VolumeSource, Workload, WorkloadName, WritePause, keeper_name,
+    HELPER_LABEL, Namespace, NodeName, OUT_OF_SERVICE_TAINT, PodName, RETAINED_LABEL, Repinning,
+    TemplateEdit, Uid, VolumeName, VolumeSource, Workload, WorkloadName, WritePause, keeper_name,
 };
 use crate::phrase::{CommandLine, Flags, Text, command, few, kubectl, quantity, text};
 
@@ -181,6 +181,7 @@ pub enum Change {
     DeleteClaims(Vec<ClaimName>),
     /// Sets the reclaim policy to Retain.
     RetainVolume(VolumeName),
+    RepinVolume(Repinning),
     /// Turns the copy of an abandoned migration into a retained volume of `claim`. `retained_for`
     /// is the value of [`RETAINED_LABEL`].
     KeepCopy {
@@ -342,6 +343,9 @@ impl Call {
                 } else {
                     line
                 }
+            }
+            Self::Change(_, change @ Change::RepinVolume(repinning)) => {
+                CommandLine::new(change.arguments()).and(repinning.recreation())
             }
             Self::Change(namespace, change) => {
                 let mut arguments = change.arguments();
@@ -619,7 +623,8 @@ impl Change {
                     claims.iter().map(|claim| command("{}", &[claim])).join(" ")
                 )
             }
-            Self::RetainVolume(volume) => patch(
+            // A PV is retained before it is created again.
+            Self::RetainVolume(volume) | Self::RepinVolume(Repinning { volume, .. }) => patch(
                 "pv",
                 volume,
                 r#"{"spec":{"persistentVolumeReclaimPolicy":"Retain"}}"#,
@@ -747,6 +752,7 @@ impl Change {
             Self::RetainVolume(volume) => {
                 format!("set the reclaim policy of pv/{volume} to Retain")
             }
+            Self::RepinVolume(repinning) => format!("create pv/{} again", repinning.volume),
             Self::KeepCopy { volume, .. } => format!("keep pv/{volume} until `cleanup`"),
             Self::UnfenceVolume { volume, .. } => format!("remove the fence from pv/{volume}"),
             Self::DeleteAttachment(_) => "detach the volume".to_owned(),

@@ -26,6 +26,7 @@ mod pod;
 mod quantity;
 mod recipient;
 mod related_objects;
+mod repinning;
 mod revision;
 mod rules;
 mod run;
@@ -88,6 +89,7 @@ pub use related_objects::{
     AddressList, AddressListKind, Autoscaler, EARLY_ROUTE_ANNOTATION, Endpoint, Event, Pdb,
     Service, ServicePort, WRITES_ANNOTATION,
 };
+pub use repinning::Repinning;
 pub use revision::{ChangedField, LastChange, Revision, TemplateDifference, is_other_program};
 pub use rules::{Allow, Rule};
 pub use run::{Ending, MigratedVolume, RunState, UnfinishedRun, newer_program};

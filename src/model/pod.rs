@@ -1,6 +1,6 @@
 //! Pods, as the scheduler and the kubelet report them.
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use super::workload::{ContainerSpec, EphemeralVolume};
@@ -22,6 +22,9 @@ pub const HOLD_FINALIZER: &str = "kubectl-stateful.io/hold";
 
 /// The same for a former primary whose volumes the user may not take away. It stays after the run.
 pub const FENCE_FINALIZER: &str = "kubectl-stateful.io/fence";
+
+/// The longest back-off of the kubelet, and a while for the next attempt.
+const LONGEST_RESTART: SignedDuration = SignedDuration::from_mins(10);
 
 /// Whether a pod in this phase never runs again.
 /// <https://kubernetes.io/docs/concepts/workloads/pods/pod-lifecycle/#pod-phase>
@@ -247,6 +250,33 @@ impl Pod {
             .sum()
     }
 
+    /// Whether a working kubelet has lately stopped a container that has a liveness probe, and will
+    /// start it again. With a container that crashes by itself, the next start promises nothing.
+    pub fn is_restarted_by_probe(&self, now: Timestamp) -> bool {
+        if self.meta.deleting.is_some() || self.has_ended() || self.is_marked_by_node_controller() {
+            return false;
+        }
+
+        let mut was_stopped = false;
+        for state in self.container_states.iter().filter(|state| !state.init) {
+            let is_recent = |end: &&End| {
+                end.at
+                    .is_none_or(|at| now.duration_since(at) <= LONGEST_RESTART)
+            };
+            let Some(end) = state.latest_end().filter(is_recent) else {
+                continue;
+            };
+            let mut specs = self.containers.iter();
+            let has_probe =
+                specs.any(|spec| spec.name == state.name && spec.liveness_delay_seconds.is_some());
+            if !has_probe || !end.is_by_kubelet() {
+                return false;
+            }
+            was_stopped = true;
+        }
+        was_stopped
+    }
+
     /// Whether the container is running.
     pub fn runs(&self, container: &ContainerName) -> bool {
         self.container_states
@@ -272,6 +302,18 @@ pub struct ContainerState {
     pub now: Phase,
     /// The state in which it last terminated, if it did.
     pub last_end: Option<End>,
+}
+
+impl ContainerState {
+    /// How it has terminated last, also if it has not started again.
+    pub fn latest_end(&self) -> Option<&End> {
+        match &self.now {
+            Phase::Ended(end) => Some(end),
+            Phase::Waiting { .. } | Phase::Running { .. } | Phase::Unknown => {
+                self.last_end.as_ref()
+            }
+        }
+    }
 }
 
 /// The current state of a container.

@@ -49,6 +49,13 @@ pub(super) fn apply(call: &Call, snapshot: &mut Snapshot) -> Result<(), String> 
                 "Retain".clone_into(&mut volume.reclaim_policy);
             });
         }
+        Change::RepinVolume(repinning) => change_volume(snapshot, &repinning.volume, |volume| {
+            "Retain".clone_into(&mut volume.reclaim_policy);
+            let term = volume.node_terms.get_mut(repinning.term);
+            if let Some(label) = term.and_then(|term| term.labels.get_mut(repinning.expression)) {
+                label.values = vec![repinning.value.clone()];
+            }
+        }),
         Change::KeepCopy {
             volume,
             claim,

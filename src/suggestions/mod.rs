@@ -416,6 +416,7 @@ fn starts_member(call: &Call) -> bool {
                 | Change::MarkOutOfService(_)
                 | Change::ReturnToService(_)
                 | Change::RemoveTaint { .. }
+                | Change::RepinVolume(_)
                 | Change::UnfenceVolume { .. }
                 | Change::UnfencePod { .. }
         ),

@@ -2,6 +2,7 @@
 # after openebs/openebs#2695
 # cause: volume-label-differs persistentvolumeclaim/data-pg-0
 # shows: 192.168.243.211
+# shows: kubectl create -f pv-
 # never: does not exist
 apiVersion: v1
 kind: List

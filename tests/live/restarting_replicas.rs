@@ -2,17 +2,24 @@
 //! charts.
 
 use crate::redis::{healthy, redis_cli};
-use crate::support::{Namespace, eventually, proves, workload};
+use crate::support::{Namespace, edited, eventually, proves, workload};
 
-/// A replica runs for about 20 s at each start.
+/// The kubelets of the tests have no back-off, so the container waits before it starts again.
+const BACK_OFF: (&str, &str) = (
+    "exec docker-entrypoint.sh",
+    "[ ! -e /dev/shm/started ] || sleep 20; touch /dev/shm/started; exec docker-entrypoint.sh",
+);
+
+/// A replica then responds for about 25 s.
 const PROBE: &str = r#"[{"op": "add", "path": "/spec/template/spec/containers/0/livenessProbe",
-    "value": {"initialDelaySeconds": 15, "periodSeconds": 2, "timeoutSeconds": 3,
+    "value": {"initialDelaySeconds": 40, "periodSeconds": 2, "timeoutSeconds": 3,
         "exec": {"command": ["sh", "-c", "timeout 1 redis-cli -h redis-rw ping"]}}}]"#;
 
 #[test]
 fn the_printed_failover_waits_for_replicas_that_are_stopped_at_the_moment() {
     let namespace = Namespace::new("restarting");
-    namespace.apply(&workload("redis").replace("replicas: 3", "replicas: 0"));
+    let changes = [("replicas: 3", "replicas: 0"), BACK_OFF];
+    namespace.apply(&edited(&workload("redis"), &changes));
     let patch = ["patch", "statefulset/redis", "--type=json", "-p", PROBE];
     namespace.kubectl(&patch).ok();
     namespace.patch("statefulset/redis", r#"{"spec": {"replicas": 3}}"#);
@@ -26,21 +33,16 @@ fn the_printed_failover_waits_for_replicas_that_are_stopped_at_the_moment() {
 
     let node = crate::any_workload::node_of(&namespace, "redis-0");
     let _dead = node.kill();
-    let state = "{.status.containerStatuses[0].state.terminated.exitCode}\
-                 {.status.containerStatuses[0].state.waiting.reason}";
-    eventually("a replica in its back-off", || {
-        let found = namespace.field("pod/redis-1", state);
-        let restarts =
-            namespace.field("pod/redis-1", "{.status.containerStatuses[0].restartCount}");
-        (!found.is_empty() && restarts != "0")
-            .then_some(())
-            .ok_or(restarts)
-    });
+    let restarts = "{.status.containerStatuses[0].restartCount}";
+    for pod in ["pod/redis-1", "pod/redis-2"] {
+        namespace.until_field(pod, restarts, "1");
+    }
     let status = namespace.stateful(&["status", "redis"]).combined();
     assert!(
         status.contains("kubectl stateful promote redis --failover"),
         "{status}"
     );
+    assert!(!status.contains("kubectl patch"), "{status}");
 
     let done = namespace.try_job("promote redis --failover --accept-loss any --allow node-off");
     let screen = done.combined();

@@ -281,3 +281,52 @@ fn a_node_with_only_a_kept_volume_is_free_after_the_printed_cleanup() {
     namespace.changes(&drain);
     assert_eq!(data(&namespace), kept);
 }
+
+/// Gives a node another host name label until it is dropped.
+struct Renamed<'a>(&'a Node);
+
+fn set_host_label(node: &Node, value: &str) {
+    let label = format!("kubernetes.io/hostname={value}");
+    run(
+        "kubectl",
+        &["label", "node", &node.name, &label, "--overwrite"],
+    )
+    .ok();
+}
+
+impl Drop for Renamed<'_> {
+    fn drop(&mut self) {
+        set_host_label(self.0, &self.0.name);
+    }
+}
+
+#[test]
+fn the_printed_commands_pin_a_volume_to_the_new_host_name_of_its_node() {
+    let namespace = Namespace::new("host-label");
+    namespace.start(&plain_set("web", 1, ""), "web", 1);
+    let kept = fill(&namespace);
+    let (node, volume) = (
+        node_of(&namespace, "web-0"),
+        namespace.volume_of("data-web-0"),
+    );
+    let _renamed = Renamed(&node);
+    set_host_label(&node, "other.example.net");
+    namespace.refuses(
+        &["restart", "web"],
+        &["has other labels than the volume requires"],
+    );
+    namespace.kubectl(&["delete", "pod", "web-0"]).ok();
+    namespace.until_unscheduled("web-0");
+
+    // Only an administrator may create a PV.
+    let cure = namespace.printed_cure("web", "matches no node");
+    run(
+        "sh",
+        &["-c", &format!("cd {} && {cure}", namespace.directory())],
+    )
+    .ok();
+    namespace.wait_for_ready_pods("web", 1);
+    assert_eq!(namespace.volume_of("data-web-0"), volume);
+    assert_eq!(data(&namespace), kept);
+    proves("the member starts with its data");
+}

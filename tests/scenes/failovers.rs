@@ -25,6 +25,17 @@ fn a_failover_redirects_a_service_that_was_left_at_a_replica() {
 }
 
 #[test]
+fn the_plan_of_a_failover_says_how_long_the_primary_has_been_down() {
+    let scene = postgres();
+    let since = jiff::Timestamp::now() - jiff::SignedDuration::from_hours(3);
+    let down = json!({"type": "Ready", "status": "Unknown", "lastTransitionTime": since});
+    scene.patch("nodes/node-1", json!({"status": {"conditions": [down]}}));
+    scene.exec(|_, call| postgres_answer(call, &[0]));
+    let plan = scene.run(&["promote", "db", "--failover", "--dry-run"]);
+    assert!(plan.contains("has been down for at least 3h"), "{plan:?}");
+}
+
+#[test]
 fn a_failover_asks_for_the_node_from_which_the_primary_was_force_deleted() {
     let scene = postgres();
     scene.cluster(|cluster| cluster.make_node("node-4"));

@@ -5,16 +5,15 @@ use serde_json::json;
 
 use crate::exec::{fails, prints};
 use crate::postgres::{on_three_nodes, postgres};
-use crate::promotions::postgres_answer;
+use crate::promotions::{postgres_answer, set_not_ready};
 use crate::recorded;
 use crate::scene::Scene;
 
 const FAILOVER: [&str; 4] = ["promote", "db", "--failover", "--dry-run"];
 
-/// The primary never responds, and db-2 only from its `answering`th query on.
-fn with_restarting_replica(exit_code: i32, answering: usize) -> Scene {
-    let scene = postgres();
-    let mut pod = scene.object("pods/db-2");
+/// Gives the server of a pod a liveness probe, and an earlier end.
+fn set_restarted(scene: &Scene, name: &str, exit_code: i32) {
+    let mut pod = scene.object(name);
     let server = &mut pod["spec"]["containers"][0];
     server["livenessProbe"] = json!({"exec": {"command": ["true"]}});
     let state = json!({
@@ -25,10 +24,15 @@ fn with_restarting_replica(exit_code: i32, answering: usize) -> Scene {
     });
     let spec = json!({"containers": pod["spec"]["containers"]});
     scene.patch(
-        "pods/db-2",
+        name,
         json!({"spec": spec, "status": {"containerStatuses": [state]}}),
     );
+}
 
+/// The primary never responds, and db-2 only from its `answering`th query on.
+fn with_restarting_replica(exit_code: i32, answering: usize) -> Scene {
+    let scene = postgres();
+    set_restarted(&scene, "pods/db-2", exit_code);
     let mut queries = 0;
     scene.exec(move |_, call| {
         queries += usize::from(call.ordinal() == 2);
@@ -56,6 +60,28 @@ fn status_prints_that_failover() {
         status.contains("kubectl stateful promote db --failover"),
         "{status:?}"
     );
+}
+
+#[test]
+fn the_failover_is_printed_and_waits_although_no_member_responds() {
+    let scene = postgres();
+    set_not_ready(&scene, "node-1");
+    for pod in ["pods/db-1", "pods/db-2"] {
+        set_restarted(&scene, pod, 0);
+    }
+    scene.exec(|_, call| postgres_answer(call, &[0, 1, 2]));
+    let report = scene.status("db");
+    let node = crate::report::finding(&report, "node-not-ready");
+    assert_eq!(
+        node["options"][0]["command"],
+        "kubectl stateful promote db --failover -n shop"
+    );
+
+    let running = scene.start(&FAILOVER);
+    running.wait_for_text("db-1 and db-2 are being restarted");
+    scene.exec(|_, call| postgres_answer(call, &[0]));
+    let plan = running.wait().expect_exit(0);
+    assert!(plan.contains("failover from db-0 to db-1"), "{plan:?}");
 }
 
 #[test]

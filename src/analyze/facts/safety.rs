@@ -210,13 +210,21 @@ impl SafetyCheck<'_, '_> {
                 )));
             }
         }
-        for volume in ordinal.claims.iter().filter_map(|pvc| pvc.volume) {
+        for pvc in &ordinal.claims {
+            let Some(volume) = pvc.volume else {
+                continue;
+            };
+            let named = pvc
+                .reach
+                .node()
+                .and_then(|name| self.context.index.node(name));
             let mut nodes = self.context.index.nodes.candidates(volume).peekable();
             let is_blocked =
                 nodes.peek().is_some() && nodes.all(|node| reach::blocking_run(node).is_some());
             let why = match self.context.index.node_access(volume) {
                 NodeAccess::Available if is_blocked => "is tainted by a migration",
                 NodeAccess::Available => continue,
+                NodeAccess::Gone if named.is_some() => "has other labels than the volume requires",
                 NodeAccess::Gone => "does not exist",
                 NodeAccess::NotReady(_) => "is NotReady",
                 NodeAccess::Cordoned(_) => "is cordoned",

@@ -117,7 +117,8 @@ pub(crate) fn crash_looping_container(pod: &Pod, now: jiff::Timestamp) -> Option
         }
         let waits =
             matches!(&container.now, Phase::Waiting { reason, .. } if reason == "CrashLoopBackOff");
-        let is_recent = last_end(container)
+        let is_recent = container
+            .latest_end()
             .and_then(|end| end.at)
             .is_some_and(|at| now.duration_since(at).as_secs() <= RECENT_RESTART_SECONDS);
         // For most of a back-off, the kubelet may report only that the container has ended.
@@ -160,15 +161,6 @@ fn has_recovered(container: &ContainerState, now: jiff::Timestamp) -> bool {
         return ready_seconds(container, now) > RECOVERY_SECONDS;
     }
     ready_seconds(container, now) > 3 * last_run_seconds + RECOVERY_SECONDS
-}
-
-pub(crate) fn last_end(container: &ContainerState) -> Option<&End> {
-    match &container.now {
-        Phase::Ended(end) => Some(end),
-        Phase::Waiting { .. } | Phase::Running { .. } | Phase::Unknown => {
-            container.last_end.as_ref()
-        }
-    }
 }
 
 /// `exit code 137 (OOMKilled)`

@@ -387,6 +387,7 @@ impl<'s, 'a> Causes<'s, 'a> {
                 let state = self
                     .any(&[Code::AlarmRaised])
                     .or_else(|| pod(REPLICATION))
+                    .or_else(|| self.node_of_failed_primary())
                     .or_else(|| {
                         pod(&[Code::ReplicaDisconnected])
                             .and(self.any(&[Code::NetworkBlocked, Code::SidecarInPath]))
@@ -546,10 +547,25 @@ impl<'s, 'a> Causes<'s, 'a> {
         self.of_each(is_down)
     }
 
+    /// The node with which the primary has failed. A system that elects its primary has a reason
+    /// of its own for not replacing it.
+    fn node_of_failed_primary(&self) -> Option<&'s Finding> {
+        let mut of_engine = self.topology.findings.iter();
+        if of_engine.any(|finding| finding.code == Code::NoPrimary) {
+            return None;
+        }
+        self.any(&[Code::NoPrimary])?;
+        let failed = super::database::restarting::failed_member(self.database, self.topology)?;
+        self.about(&failed.node?.into(), &[Code::NodeNotReady])
+    }
+
     /// The failure of a majority of the voters, or of the member that was the primary.
     fn of_no_primary(&self) -> Explanation<'s> {
         if self.has_lost_quorum() {
             return self.of_each(is_stopped);
+        }
+        if let Some(node) = self.node_of_failed_primary() {
+            return Some(vec![node]);
         }
         // If all other members are replicas, the only one without a role was the primary. A system
         // that elects its primary has a reason of its own for not replacing it.

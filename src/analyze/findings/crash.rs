@@ -32,7 +32,7 @@ pub(crate) fn crashing_container<'a>(
 }
 
 fn has_just_failed<'a>(index: &Index<'a>, pod: &'a Pod, container: &ContainerState) -> bool {
-    let Some(end) = state::last_end(container) else {
+    let Some(end) = container.latest_end() else {
         return false;
     };
     let End {

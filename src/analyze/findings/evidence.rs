@@ -185,7 +185,7 @@ fn recent_warnings<'a>(index: &Index<'a>, pod: &'a Pod) -> impl Iterator<Item = 
         if let Phase::Running { since } = one.now {
             since
         } else {
-            state::last_end(one)?.at
+            one.latest_end()?.at
         }
     };
     let last_run = pod.container_states.iter().filter_map(has_run).max();
@@ -215,14 +215,16 @@ pub(crate) fn killing_probe<'a>(
     pod: &'a Pod,
     container: &ContainerState,
 ) -> Option<String> {
-    state::last_end(container).filter(|end| end.is_by_kubelet())?;
+    container.latest_end().filter(|end| end.is_by_kubelet())?;
     probe_failure(index, pod, &["Liveness", "Startup"])
 }
 
 /// Whether a container keeps ending by itself, so that the end of its log has the reason.
 pub(crate) fn has_exited<'a>(index: &Index<'a>, pod: &'a Pod, container: &ContainerState) -> bool {
     (crashing_container(index, pod).is_some() || !pod.runs(&container.name))
-        && state::last_end(container).is_some_and(|end| end.reason != "OOMKilled")
+        && container
+            .latest_end()
+            .is_some_and(|end| end.reason != "OOMKilled")
         && killing_probe(index, pod, container).is_none()
 }
 

@@ -69,6 +69,7 @@ pub(super) fn find<'a>(
     pdbs::find_controllers(context, topology, &mut findings);
     placement::find(database, context, &mut findings);
     replication::find(database, topology, replication, criteria, &mut findings);
+    findings.extend(database::restarting::find(database, engine, topology));
     responses::find_unresponsive(context, recognised, topology, &mut findings);
     responses::find_unqueried(database, recognised, topology, &mut findings);
     empty_primary::find(database, context, engine, topology, &mut findings);

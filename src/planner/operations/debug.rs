@@ -10,8 +10,8 @@ use itertools::Itertools;
 use jiff::Timestamp;
 
 use super::restart::check_single_member;
+use crate::analyze::describe_exit;
 use crate::analyze::facts::Row;
-use crate::analyze::{describe_exit, last_end};
 use crate::model::{
     Claim, ContainerState, End, HELPER_LABEL, Objection, Overrides, Pod, PodName, Role, Rule,
     SavedCopy,
@@ -525,7 +525,7 @@ fn deletion_note(situation: &Situation<'_>, target: &DebugTarget, run: &RunId) -
 /// The first container that is not ready and has failed, with its last end.
 pub fn failed_container(pod: &Pod) -> Option<(&ContainerState, &End)> {
     pod.container_states.iter().find_map(|container| {
-        let end = last_end(container)?;
+        let end = container.latest_end()?;
         (!container.ready && end.exit_code != 0).then_some((container, end))
     })
 }

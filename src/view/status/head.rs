@@ -19,7 +19,7 @@ pub(super) fn write_headline(
     screen: &Screen,
 ) {
     let (state, mut verdict) = headline(report);
-    if is_only_member(report, layout) && report.is_healthy() {
+    if is_only_member(report, layout) && report.head.is_ready() {
         verdict.take_if(|verdict| *verdict == report.head.verdict.safe_to_stop);
     }
     if omit >= Omit::Details && report.first_problem().is_some() {

@@ -53,6 +53,12 @@ pub(super) fn write(
     // The role is more important than the beginning of a long name, which the headline has.
     if let Some(width) = max_width {
         columns[0].abbreviate((width * 2 / 5).max(MIN_NAME_WIDTH), screen);
+        // Such a name of a PVC would push out its usage and its size, and then go itself.
+        for column in &mut columns {
+            if column.title == "PVC" && column.width() > width * 3 / 5 {
+                column.rank = u8::MAX;
+            }
+        }
     }
     table::fit(&mut columns, max_width);
     table::write(out, &columns, !layout.no_headers, max_width, screen);

@@ -9,6 +9,7 @@ pub(crate) mod loopback;
 pub(crate) mod poolers;
 pub(crate) mod replication;
 pub(crate) mod responses;
+pub(crate) mod restarting;
 pub(crate) mod scaled_away;
 pub(crate) mod separation;
 pub(crate) mod server_errors;

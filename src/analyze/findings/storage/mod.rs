@@ -2,6 +2,7 @@
 
 pub(crate) mod attachments;
 pub(crate) mod claims;
+mod host_label;
 pub(crate) mod locations;
 pub(crate) mod older_data;
 pub(crate) mod orphans;

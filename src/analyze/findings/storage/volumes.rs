@@ -2,7 +2,7 @@
 
 use itertools::Itertools;
 
-use super::older_data;
+use super::{host_label, older_data};
 use crate::analyze::facts::context::{ClaimContext, DatabaseContext, SetContext};
 use crate::analyze::facts::reach::{self, NodeAccess, Reach};
 use crate::analyze::findings::workload::nodes;
@@ -12,9 +12,6 @@ use crate::model::{
     RetainedData, Severity, Subject, Verb, Volume, VolumeSource, retained_for,
 };
 use crate::phrase;
-
-/// The label that local volumes select their node by.
-const HOSTNAME_LABEL: &str = "kubernetes.io/hostname";
 
 pub(crate) fn find(context: &SetContext<'_>, findings: &mut Vec<Finding>) {
     if !context.index.has_read(Resource::Volumes) {
@@ -331,7 +328,7 @@ fn check_node_access(
                 predicate,
             )
             .why("its pod cannot run on any node; the data is on that machine or disk");
-            return check_host_label(context, pvc, volume).or(Some(gone));
+            return host_label::check(context, pvc, volume).or(Some(gone));
         }
         NodeAccess::NotReady(nodes) => (
             Severity::Critical,
@@ -364,15 +361,24 @@ fn check_node_access(
     let finding = volume_finding(severity, code, pvc, volume, predicate).optional_evidence(taints);
     let first = nodes.first().map_or_default(|node| node.meta.name.as_str());
     Some(if code == Code::VolumeNodeCordoned {
+        let mut ordinals = context.ordinals.iter();
+        let user = ordinals.find(|one| one.claims.iter().any(|own| own.name == pvc.name))?;
         finding
             .why("a pod that stops there cannot start again until the node is uncordoned")
             .option(
-                "find out why; if the node is being removed or is faulty, use `drain --for-good`",
+                "find out why",
                 Command::read(Verb::Describe, "node {}", &[&first]),
             )
             .option(
                 "if the work on the node is done, uncordon it",
                 context.change(Change::Uncordon(first.into())),
+            )
+            .option(
+                format!(
+                    "if it is being removed or is faulty, move {} with its data",
+                    user.name
+                ),
+                context.plugin(Request::Migrate(user.name.clone())),
             )
     } else {
         finding
@@ -384,50 +390,6 @@ fn check_node_access(
 fn node_names(nodes: &[&Node]) -> String {
     let names: Vec<String> = nodes.iter().map(|node| node.meta.name.clone()).collect();
     names::list(&names)
-}
-
-/// A volume that selects an existing node by its name in the host name label, which has another
-/// value there.
-fn check_host_label(
-    context: &SetContext<'_>,
-    pvc: &ClaimContext<'_>,
-    volume: &Volume,
-) -> Option<Finding> {
-    volume
-        .node_terms
-        .iter()
-        .flat_map(|term| &term.labels)
-        .find(|label| label.key == HOSTNAME_LABEL)?;
-    let name = pvc.reach.node()?;
-    let label = context
-        .index
-        .node(name)?
-        .meta
-        .labels
-        .get(HOSTNAME_LABEL)
-        .map_or("no such label", String::as_str);
-    let predicate = "has a volume that matches no node";
-    let evidence = format!("it requires {HOSTNAME_LABEL}={name}, but node/{name} has {label}");
-    (label != name).then(|| {
-        Finding::new(
-            Severity::Critical,
-            Code::VolumeLabelDiffers,
-            &pvc.name,
-            predicate,
-        )
-        .evidence(evidence)
-        .why("the node and the data exist, but the scheduler compares the label")
-        .option(
-            "set the PV to Retain, and create it again with the value of the label; its node \
-             affinity cannot be changed",
-            Command::read(Verb::Get, "pv {} -o yaml", &[&volume.meta.name]),
-        )
-        .option(
-            "or, if no other volume selects the present value, change the label (kubelet: \
-             --hostname-override)",
-            None,
-        )
-    })
 }
 
 /// Reports that all volumes are in one zone although others have nodes.

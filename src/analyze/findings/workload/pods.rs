@@ -221,7 +221,7 @@ fn check_restart_loop<'a>(
     pod: &'a Pod,
 ) -> Option<Finding> {
     let container = crashing_container(context.index, pod)?;
-    let end = state::last_end(container);
+    let end = container.latest_end();
     // Each switchover adds a clean shutdown to the count. So does a liveness probe, but that leaves
     // an event.
     let is_clean = end.is_some_and(|end| end.exit_code == 0)
@@ -313,7 +313,7 @@ fn crash_reason<'a>(
         .log(pod, &container.name)
         .filter(|log| !log.is_empty());
     let reason =
-        Log::parse(log.unwrap_or(&state::last_end(container)?.message)).reason_of_exit(engine)?;
+        Log::parse(log.unwrap_or(&container.latest_end()?.message)).reason_of_exit(engine)?;
     Some(format!("log: {}", reason.excerpt().unmarked()))
 }
 
