@@ -28,8 +28,9 @@ pub use operations::migrate::{
 pub use operations::promote::checks::check_failover_permitted;
 pub use operations::promote::recover::{Position, Source, positions};
 pub use operations::promote::{
-    Candidate, Choice, Method, Promote, candidates, choose_method, measure_data_loss,
-    no_candidate_refusal, no_replica, promote, promoted_set, restarting_replicas,
+    Candidate, Choice, Comparison, Method, Promote, candidates, choose_method, compare_replicas,
+    measure_data_loss, no_candidate_refusal, no_replica, promote, promoted_set,
+    restarting_replicas,
 };
 pub use operations::recreate::{self, plan_recreation};
 pub use operations::resize::{ContainerResize, ContainerSizes, resize_containers};

@@ -45,7 +45,7 @@ fn with_restarting_replica(exit_code: i32, answering: usize) -> Scene {
 fn a_failover_waits_for_the_answer_of_a_replica_that_its_probe_restarts() {
     let plan = with_restarting_replica(0, 8).run(&FAILOVER).expect_exit(0);
     for text in [
-        "db-2 is being restarted by a liveness probe; waiting up to 6m",
+        "db-2 is being restarted by a liveness probe; waiting up to 12m",
         "make db-2 replicate from db-1",
     ] {
         assert!(plan.contains(text), "{plan:?}");
@@ -128,6 +128,62 @@ fn a_replica_that_has_restarted_empty_is_no_candidate_and_no_obstacle() {
     assert!(plan.contains("from redis-0 to redis-2"), "{plan:?}");
     let refused = scene.run(&[&failover[..], &["--to", "1"]].concat());
     assert!(refused.expect_exit(4).contains("redis-1 has no keys"));
+}
+
+/// redis-1 is ahead of redis-2, and only the replica with this ordinal responds.
+fn let_respond(scene: &Scene, ordinal: usize) {
+    scene.exec(move |_, call| {
+        if call.ordinal() != ordinal {
+            return fails("Connection refused");
+        }
+        let offset = if ordinal == 1 {
+            "offset:900"
+        } else {
+            "offset:518"
+        };
+        let state = recorded("redis/7.0.15/healthy-redis-2.txt")
+            .replace("link_status:up", "link_status:down")
+            .replace("offset:518", offset);
+        prints(state)
+    });
+}
+
+fn with_replicas_out_of_step() -> Scene {
+    let scene = on_three_nodes(include_str!("../cluster/workloads/redis.yaml"));
+    for pod in ["pods/redis-1", "pods/redis-2"] {
+        set_restarted(&scene, pod, 0);
+    }
+    let_respond(&scene, 1);
+    scene
+}
+
+#[test]
+fn replicas_that_never_respond_together_are_compared_by_their_latest_answers() {
+    let scene = with_replicas_out_of_step();
+    let running = scene.start(&["promote", "redis", "--failover", "--dry-run"]);
+    running.wait_for_text("redis-2 is being restarted");
+    let_respond(&scene, 2);
+    running.wait_for_text("redis-1 is the one to promote, and must start again");
+    let_respond(&scene, 1);
+
+    let plan = running.wait().expect_exit(0);
+    for text in [
+        "from redis-0 to redis-1",
+        "redis-2 keeps restarting, and was not ahead of redis-1",
+    ] {
+        assert!(plan.contains(text), "{plan:?}");
+    }
+    assert!(!plan.contains("--allow"), "{plan:?}");
+}
+
+#[test]
+fn the_replica_that_responds_is_refused_if_a_silent_one_was_ahead() {
+    let scene = with_replicas_out_of_step();
+    let running = scene.start(&["promote", "redis", "--failover", "--to", "2", "--dry-run"]);
+    running.wait_for_text("redis-2 is being restarted");
+    let_respond(&scene, 2);
+    let refused = running.wait().expect_exit(4);
+    assert!(refused.contains("redis-1 at 900"), "{refused:?}");
 }
 
 /// The master and `dead` sentinels, with its own, have been silent for 4 of the 60 s.

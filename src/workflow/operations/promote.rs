@@ -4,6 +4,7 @@ use std::cell::RefCell;
 use std::mem::discriminant;
 
 use super::promotion::Promotion;
+use super::restarting::Answers;
 use crate::cluster::Cluster;
 use crate::execute::preflight;
 use crate::failure::{Failure, FailureKind};
@@ -123,7 +124,9 @@ async fn promote_in(runner: Runner<'_>, target: &Target, given: Request) -> Resu
     };
     let context = runner.context;
     // The run that a failover supersedes was judged by the first snapshot, and borrows it.
-    let current = Box::pin(command.await_replicas(snapshot.clone())).await?;
+    let answers = &Answers::default();
+    let (current, compared) =
+        Box::pin(command.await_replicas(snapshot.clone(), requested, answers)).await?;
     let situation = command.situation(&current)?;
     if is_failover && let Some(automatic) = &situation.topology.automatic_failover {
         context.ui.status(automatic);
@@ -136,7 +139,11 @@ async fn promote_in(runner: Runner<'_>, target: &Target, given: Request) -> Resu
             Ok(())
         }
         Choice::DependsOnCandidate => {
-            Box::pin(command.promote_candidate(workload, &situation, requested)).await
+            let to = match command.choose_candidate(&situation, requested, &compared) {
+                Ok(to) => to,
+                Err(refused) => return Err(command.with_all_obstacles(refused, requested).await),
+            };
+            Box::pin(command.promote_candidate(workload, &to, answers)).await
         }
         Choice::Method(recovery @ Method::Recovery { .. }) => {
             command.recover(workload, &recovery).await
@@ -193,11 +200,7 @@ fn requested_member(
 }
 
 impl Promotion<'_> {
-    async fn read(&self) -> Result<Snapshot, Failure> {
-        Box::pin(self.await_replicas(self.read_once().await?)).await
-    }
-
-    pub(super) async fn read_once(&self) -> Result<Snapshot, Failure> {
+    pub(super) async fn read(&self) -> Result<Snapshot, Failure> {
         let is_failover = self.request.failover.is_some();
         Ok(with_permissions(self.runner.cluster, self.reader.read().await?, is_failover).await)
     }
@@ -205,16 +208,17 @@ impl Promotion<'_> {
     async fn promote_candidate(
         &self,
         workload: WorkloadRef,
-        situation: &Situation<'_>,
-        requested: Option<&PodName>,
+        to: &PodName,
+        answers: &Answers,
     ) -> Result<(), Failure> {
-        let to = match self.choose_candidate(situation, requested) {
-            Ok(to) => to,
-            Err(refused) => return Err(self.with_all_obstacles(refused, requested).await),
-        };
-        let build_plan = async || match self.plan(self.read().await?, &to).await {
-            Ok(plan) => Ok(plan),
-            Err(refused) => Err(self.with_all_obstacles(refused, Some(&to)).await),
+        let build_plan = async || {
+            let (snapshot, request) =
+                Box::pin(self.await_replicas(self.read().await?, Some(to), answers)).await?;
+            let request = &request;
+            match (Promotion { request, ..*self }).plan(snapshot, to).await {
+                Ok(plan) => Ok(plan),
+                Err(refused) => Err(self.with_all_obstacles(refused, Some(to)).await),
+            }
         };
         self.runner
             .plan_and_run(self.runner.journals(workload).await, build_plan)
@@ -366,6 +370,7 @@ impl Promotion<'_> {
         &self,
         situation: &Situation<'_>,
         requested: Option<&PodName>,
+        request: &Promote,
     ) -> Result<PodName, Failure> {
         let ui = &self.runner.context.ui;
         if requested.is_none() && situation.is_sharded() {
@@ -378,8 +383,8 @@ impl Promotion<'_> {
             );
         }
 
-        let found = candidates(situation, self.request)
-            .map_err(|refusal| refusal.with_candidate(situation, requested, self.request))
+        let found = candidates(situation, request)
+            .map_err(|refusal| refusal.with_candidate(situation, requested, request))
             .map_err(|refusal| self.runner.refusal_failure(&refusal))?;
         let eligible: Vec<&Candidate> = found
             .iter()

@@ -102,7 +102,7 @@ pub(super) fn check_roles(situation: &Situation<'_>, request: &Promote) -> Vec<O
 
     let mut found = Vec::from_iter(check_expected(situation, Some(&from), request));
     if request.failover.is_some() {
-        found.extend(failed_primary::check_unreachable(situation, &from));
+        found.extend(failed_primary::check_unreachable(situation, &from, request));
         found.extend(failed_primary::check_sources(situation, &from));
         found.extend(failed_primary::check_scaled_away(situation, request));
     } else {

@@ -323,8 +323,13 @@ pub(super) fn missed_replicas(situation: &Situation<'_>, failed: &PodName) -> Ve
 }
 
 /// Refuses a failover without some replicas, unless the user accepts that.
-pub(super) fn check_unreachable(situation: &Situation<'_>, failed: &PodName) -> Option<Objection> {
-    let replicas = missed_replicas(situation, failed);
+pub(super) fn check_unreachable(
+    situation: &Situation<'_>,
+    failed: &PodName,
+    request: &Promote,
+) -> Option<Objection> {
+    let mut replicas = missed_replicas(situation, failed);
+    replicas.retain(|replica| !request.compared.contains(replica));
     if replicas.is_empty() {
         return None;
     }

@@ -39,7 +39,7 @@ pub(in crate::planner) use self::candidates::successors;
 pub use self::candidates::{Candidate, candidates, no_candidate_refusal, no_replica};
 pub use self::loss::measure_data_loss;
 pub use self::method::{Choice, Method, choose_method};
-pub use self::restarting::restarting_replicas;
+pub use self::restarting::{Comparison, compare_replicas, restarting_replicas};
 use crate::engine_api::{AcceptedLoss, SwitchoverPath};
 use crate::model::{Objection, Overrides, PodName, Workload};
 use crate::plan::{Goal, Plan, Run, RunId, Timeout};
@@ -59,6 +59,9 @@ pub struct Promote {
     pub last_fencing: BTreeMap<PodName, Run>,
     /// The members that a recovery has fenced only to read them, according to the journals.
     pub fenced_for_reading: BTreeSet<PodName>,
+    /// The restarting replicas that a failover leaves out, because they have answered since the
+    /// primary failed, and were not ahead of the candidate.
+    pub compared: BTreeSet<PodName>,
     /// An abandoned promotion, which may have left temporary settings for a repair to remove.
     pub abandoned: Option<Run>,
     /// Whether nobody types the confirmations of the plan (`--yes`).
@@ -177,7 +180,12 @@ pub(in crate::planner) fn recheck(
     to: &PodName,
     plan: &Plan,
 ) -> Vec<Objection> {
-    let request = request_of(plan).map_or_default(|(_, request)| request);
+    let mut request = request_of(plan).map_or_default(|(_, request)| request);
+    // A replica that the plan leaves out was compared or given up. If it responds, it counts again.
+    let silent = situation.unresponsive().into_iter();
+    request.compared = silent
+        .filter(|pod| plan.unreachable.contains(pod))
+        .collect();
     let ranked = match candidates(situation, &request) {
         Ok(ranked) => ranked,
         Err(refusal) => return refusal.objections,

@@ -110,7 +110,7 @@ impl<Details> PlanParts<Details> {
             let note = if promotion.starts_new_log || situation.is_left_behind(replica) {
                 left_out_note(situation, replica, new_primary)
             } else {
-                unreachable_note(situation, replica, new_primary)
+                unreachable_note(planning, replica, &goal, &self.to)
             };
             notes.push(note.essential());
         }
@@ -238,7 +238,8 @@ pub(super) fn engine_request<'a>(
     })
 }
 
-/// The replicas that do not respond and, with an override, those that have diverged.
+/// The replicas that do not respond or keep restarting and, with an override, those that have
+/// diverged.
 fn left_out_of_failover(
     situation: &Situation<'_>,
     from: &PodName,
@@ -246,6 +247,7 @@ fn left_out_of_failover(
     request: &Promote,
 ) -> Vec<PodName> {
     let mut replicas = failed_primary::unreachable_replicas(situation, from);
+    replicas.extend(request.compared.iter().filter(|pod| *pod != to).cloned());
     if situation.topology.has_manual_roles() && request.overrides.allows(Rule::Diverged) {
         for row in &situation.database.rows {
             if row.pod != *to && situation.is_left_behind(&row.pod) {
@@ -253,6 +255,8 @@ fn left_out_of_failover(
             }
         }
     }
+    replicas.sort();
+    replicas.dedup();
     replicas
 }
 
@@ -270,17 +274,42 @@ fn left_out_note(situation: &Situation<'_>, replica: &PodName, to: &PodName) -> 
 }
 
 /// The note on a replica that can follow the new primary once it responds.
-fn unreachable_note(situation: &Situation<'_>, replica: &PodName, to: &PodName) -> Text {
+fn unreachable_note(
+    planning: &Planning<'_>,
+    replica: &PodName,
+    goal: &Goal,
+    candidate: &PodName,
+) -> Text {
+    let situation = planning.situation;
+    let to = goal.new_primary().unwrap_or(candidate);
+    // After an exchange, it finds its source under the old name.
+    let resyncs = to != candidate && situation.engine.copies.resync_empty_replica;
     let set = &situation.workload.meta;
-    text!(
-        "{replica} cannot be reached, and may have data that {to} lacks; when it is back and this \
-         run has ended, {} makes it replicate from {to}, unless it is ahead and must be re-cloned",
-        kubectl(
-            "stateful promote {} --to {} -n {}",
-            &[&set.name, to, &set.namespace]
-        )
-    )
-    .essential()
+    let attach = kubectl(
+        "stateful promote {} --to {} -n {}",
+        &[&set.name, to, &set.namespace],
+    );
+    match (planning.request.compared.contains(replica), resyncs) {
+        (true, true) => text!(
+            "{replica} keeps restarting, and was not ahead of {candidate}; it resyncs from {to} \
+             when it starts"
+        ),
+        (true, false) => text!(
+            "{replica} keeps restarting, and was not ahead of {candidate}; when it is back and this \
+             run has ended, {} makes it replicate from {to}",
+            attach
+        ),
+        (false, true) => text!(
+            "{replica} cannot be reached, and may have data that {to} lacks; when it is back, it \
+             resyncs from {to} and discards that data"
+        ),
+        (false, false) => text!(
+            "{replica} cannot be reached, and may have data that {to} lacks; when it is back and \
+             this run has ended, {} makes it replicate from {to}, unless it is ahead and must be \
+             re-cloned",
+            attach
+        ),
+    }
 }
 
 /// Notes on the replicas outside the database, which only a failover manager would attach.

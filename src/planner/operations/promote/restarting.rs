@@ -3,8 +3,8 @@
 //! In many charts, the liveness probe of a replica also asks the primary. Without that primary, the
 //! kubelet restarts the replica again and again, and it responds only in between.
 
-use super::{Promote, failed_primary};
-use crate::model::{PodName, Rule};
+use super::{Candidate, Promote, candidates, failed_primary};
+use crate::model::{Objection, ObjectionKind, PodName, Rule};
 use crate::planner::Situation;
 
 /// The replicas that keep a failover from starting now, if the kubelet will start all of them
@@ -31,4 +31,49 @@ pub fn restarting_replicas(situation: &Situation<'_>, request: &Promote) -> Vec<
         others.len() <= unknown_primaries
     };
     if helps { restarting } else { Vec::new() }
+}
+
+/// Whether a failover must wait, once every replica has answered.
+pub enum Comparison {
+    /// A replica that can be promoted responds now.
+    Ready,
+    /// It must wait, for this reason.
+    Wait(String),
+    /// The failover is refused, and would be even if all replicas responded.
+    Refused,
+}
+
+/// Compares the replicas. The situation has the latest answers of those that are `silent` now.
+pub fn compare_replicas(
+    situation: &Situation<'_>,
+    request: &Promote,
+    requested: Option<&PodName>,
+    silent: &[PodName],
+) -> Comparison {
+    let Ok(mut found) = candidates(situation, request) else {
+        return Comparison::Refused;
+    };
+    found.retain(|one| requested.is_none_or(|to| one.row.pod == *to));
+    let mut eligible = found.iter().filter(|one| one.is_eligible());
+    if eligible.clone().any(|one| !silent.contains(&one.row.pod)) {
+        return Comparison::Ready;
+    }
+    if let Some(best) = eligible.next() {
+        return Comparison::Wait(format!(
+            "all replicas have answered; {} is the one to promote, and must start again",
+            best.row.pod
+        ));
+    }
+
+    // An answer may date from when the replica was still connected.
+    let is_transient = |objection: &Objection| objection.kind == ObjectionKind::Transient;
+    let may_pass = |one: &&Candidate| !silent.is_empty() && one.objections.iter().all(is_transient);
+    match found
+        .iter()
+        .find(may_pass)
+        .and_then(|one| one.objections.first())
+    {
+        Some(objection) => Comparison::Wait(objection.reason.clone()),
+        None => Comparison::Refused,
+    }
 }
