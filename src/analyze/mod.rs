@@ -38,7 +38,7 @@ use facts::state::crash_looping_container;
 pub(crate) use facts::state::{broken_reason, describe_exit, is_kubelet_silent, start_failure};
 use facts::{Facts, copies, ephemeral, head, members, revisions, rows, separation, verdict};
 use findings::crash::crashing_container;
-use findings::database::server_errors;
+use findings::database::{restarting, server_errors};
 use findings::evidence;
 pub(crate) use findings::storage::usage::is_nearly_full;
 use report::Report;
@@ -275,10 +275,10 @@ fn analyse(
     let replication = ReplicationState::new(database, &topology);
     let of_set = |context| {
         let facts = facts_of(database, context, recognised, &topology, &replication);
-        Facts {
-            findings: findings::find(database, context, &facts, &topology, &replication, criteria),
-            ..facts
-        }
+        let mut findings =
+            findings::find(database, context, &facts, &topology, &replication, criteria);
+        findings.retain(|finding| !restarting::has_passed(database, &topology, finding));
+        Facts { findings, ..facts }
     };
     let mut sets: Vec<Facts> = database.sets.iter().map(of_set).collect();
     findings::causes::link(database, &topology, &mut sets);

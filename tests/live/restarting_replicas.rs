@@ -2,7 +2,7 @@
 //! charts.
 
 use crate::redis::{healthy, redis_cli};
-use crate::support::{Namespace, edited, eventually, proves, workload};
+use crate::support::{Namespace, Running, edited, eventually, proves, workload};
 
 /// The kubelets of the tests have no back-off, so the container waits before it starts again.
 const BACK_OFF: (&str, &str) = (
@@ -57,4 +57,92 @@ fn the_printed_failover_waits_for_replicas_that_are_stopped_at_the_moment() {
     );
     assert_eq!(redis_cli(&namespace, &master, "INCR kept"), "2");
     proves("the failover needs no override for the replicas, and the new master has the data");
+}
+
+/// The test ends the server and decides how long its back-off lasts.
+const GATE: (&str, &str) = (
+    "exec docker-entrypoint.sh",
+    "while [ -e closed ]; do sleep 0.2; done; exec docker-entrypoint.sh",
+);
+
+const PASSING_PROBE: &str = r#"[{"op": "add",
+    "path": "/spec/template/spec/containers/0/livenessProbe",
+    "value": {"exec": {"command": ["true"]}}}]"#;
+
+fn restarts(namespace: &Namespace, pod: &str) -> u32 {
+    let path = "{.status.containerStatuses[0].restartCount}";
+    namespace
+        .field(&format!("pod/{pod}"), path)
+        .parse()
+        .unwrap()
+}
+
+fn close(namespace: &Namespace, pod: &str) {
+    let before = restarts(namespace, pod);
+    namespace.exec(pod, &["sh", "-c", "touch closed; kill 1"]);
+    eventually("the next container", || {
+        let has_restarted = restarts(namespace, pod) > before;
+        has_restarted.then_some(()).ok_or(pod.to_owned())
+    });
+}
+
+fn open(namespace: &Namespace, pod: &str) {
+    namespace.exec(pod, &["rm", "closed"]).ok();
+}
+
+#[test]
+fn the_newest_replica_is_promoted_although_the_two_never_respond_together() {
+    let namespace = Namespace::new("out-of-step");
+    let changes = [("replicas: 3", "replicas: 0"), GATE];
+    namespace.apply(&edited(&workload("redis"), &changes));
+    let patch = [
+        "patch",
+        "statefulset/redis",
+        "--type=json",
+        "-p",
+        PASSING_PROBE,
+    ];
+    namespace.kubectl(&patch).ok();
+    namespace.patch("statefulset/redis", r#"{"spec": {"replicas": 3}}"#);
+    namespace.wait_for_ready_pods("redis", 3);
+    namespace.until("redis", "a master and two replicas", healthy("redis"));
+    let write = |key: &str, pod: &str| {
+        redis_cli(&namespace, "redis-0", &format!("SET {key} 1"));
+        eventually("the write on a replica", || {
+            let found = redis_cli(&namespace, pod, &format!("GET {key}"));
+            (found == "1").then_some(()).ok_or(found)
+        });
+    };
+    write("early", "redis-1");
+    close(&namespace, "redis-1");
+    write("late", "redis-2");
+    let node = crate::any_workload::node_of(&namespace, "redis-0");
+    let _dead = node.kill();
+    close(&namespace, "redis-2");
+
+    let line = "promote redis --failover --accept-loss any --allow node-off --yes";
+    let line: Vec<&str> = line.split(' ').collect();
+    let mut failover = Running::begin_until(&namespace, &line, "are being restarted");
+    open(&namespace, "redis-2");
+    failover.wait_for_output("redis-1 is being restarted");
+    close(&namespace, "redis-2");
+    open(&namespace, "redis-1");
+    failover.wait_for_output("redis-2 is the one to promote");
+    close(&namespace, "redis-1");
+    open(&namespace, "redis-2");
+    let done = failover.end();
+    let screen = done.combined();
+    println!("{screen}");
+    assert_eq!(done.code, 0, "{screen}");
+    assert_eq!(redis_cli(&namespace, "redis-2", "INCR late"), "2");
+    proves("the stale replica was compared, and the other one is the master");
+
+    open(&namespace, "redis-1");
+    assert!(screen.contains("promote redis --to redis-2"), "{screen}");
+    namespace.job("promote redis --to redis-2");
+    eventually("the write on the replica that was left out", || {
+        let found = redis_cli(&namespace, "redis-1", "GET late");
+        (found == "2").then_some(()).ok_or(found)
+    });
+    proves("the printed command attaches the replica");
 }

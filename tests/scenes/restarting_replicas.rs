@@ -85,6 +85,33 @@ fn the_failover_is_printed_and_waits_although_no_member_responds() {
 }
 
 #[test]
+fn restarts_that_ended_with_the_outage_are_no_longer_reported() {
+    let scene = postgres();
+    set_restarted(&scene, "pods/db-2", 0);
+    let now = jiff::Timestamp::now();
+    let ago = |seconds| (now - jiff::SignedDuration::from_secs(seconds)).to_string();
+    let mut states = scene.object("pods/db-2")["status"]["containerStatuses"].clone();
+    states[0]["restartCount"] = json!(6);
+    states[0]["ready"] = json!(true);
+    states[0]["lastState"]["terminated"]["finishedAt"] = json!(ago(60));
+    scene.patch(
+        "pods/db-2",
+        json!({"status": {"containerStatuses": states}}),
+    );
+    scene.warn("pods/db-2", "Unhealthy", "Liveness probe failed");
+    scene.patch("events/db-2.1", json!({"lastTimestamp": null}));
+
+    let is_reported = |ready_seconds| {
+        let ready =
+            json!({"type": "Ready", "status": "True", "lastTransitionTime": ago(ready_seconds)});
+        scene.patch("pods/db-0", json!({"status": {"conditions": [ready]}}));
+        scene.status("db").to_string().contains("pod-restarting")
+    };
+    assert!(is_reported(90));
+    assert!(!is_reported(30));
+}
+
+#[test]
 fn a_replica_that_never_answers_still_blocks() {
     let args = [&FAILOVER[..], &["--timeout", "1s"]].concat();
     let refused = with_restarting_replica(0, usize::MAX).run(&args);

@@ -5,7 +5,7 @@ use itertools::Itertools;
 
 use crate::analyze::facts::context::{DatabaseContext, OrdinalContext};
 use crate::engines;
-use crate::model::{Code, Finding, Request, Severity, Topology};
+use crate::model::{Code, Finding, Request, Severity, Topology, Variant};
 
 /// The only member that has no role for another reason than its probe, if its node is down and no
 /// other member is the primary.
@@ -53,4 +53,24 @@ pub(crate) fn find(
         ),
         set.plugin(failover),
     ))
+}
+
+/// Whether a finding is about the restarts of a replica that have ended with the outage: it is
+/// ready, and its probe has not stopped it since the primary became ready.
+pub(crate) fn has_passed(
+    database: &DatabaseContext<'_>,
+    topology: &Topology,
+    finding: &Finding,
+) -> bool {
+    let compare = || {
+        let (_, replica) = database.ordinal_about(&finding.subject)?;
+        let primary = topology.primaries().exactly_one().ok()?;
+        let primary = database.ordinal_of(&primary.pod)?;
+        let ready_since = primary.pod?.condition("Ready")?.since?;
+        let states = replica.pod?.container_states.iter();
+        let stopped_at = states.filter_map(|state| state.latest_end()?.at).max()?;
+        let are_ready = replica.is_ready() && primary.is_ready();
+        Some(replica.name != primary.name && are_ready && stopped_at < ready_since)
+    };
+    finding.variant == Some(Variant::KilledByProbe) && compare() == Some(true)
 }
