@@ -201,12 +201,12 @@ fn after_ctrl_c_no_further_pod_is_evicted_until_resume() {
 fn with_change_after_first_eviction(
     scene: &Scene,
     args: &[&str],
-    change: impl FnOnce(),
+    change: impl FnOnce(&crate::running::Running),
 ) -> crate::running::Output {
     add_finalizer(scene, "q-2");
     let running = scene.start(args);
     running.wait_until("an eviction", |_| !replaced(scene).is_empty());
-    change();
+    change(&running);
     remove_finalizer(scene, "q-2");
     let output = running.wait().expect_exit(5);
     assert_eq!(replaced(scene), ["q-2"], "{output:?}");
@@ -216,7 +216,7 @@ fn with_change_after_first_eviction(
 #[test]
 fn a_template_that_changes_meanwhile_stops_the_restart() {
     let scene = three_members();
-    let output = with_change_after_first_eviction(&scene, &RESTART, || {
+    let output = with_change_after_first_eviction(&scene, &RESTART, |_| {
         change_image(&scene, "q", "busybox:2", "two");
     });
     assert!(output.contains("was changed to revision two"), "{output:?}");
@@ -232,11 +232,10 @@ fn a_template_that_changes_meanwhile_stops_the_restart() {
 fn a_strategy_that_gitops_puts_back_stops_the_rollout() {
     let scene = changed_template();
     let own = strategy(&scene);
-    let revert = || scene.patch("statefulsets/q", json!({"spec": {"updateStrategy": own}}));
-    assert!(
-        with_change_after_first_eviction(&scene, &ROLLOUT, revert)
-            .contains("reverted the update strategy")
-    );
+    let output = with_change_after_first_eviction(&scene, &ROLLOUT, |_| {
+        scene.patch("statefulsets/q", json!({"spec": {"updateStrategy": own}}));
+    });
+    assert!(output.contains("reverted the update strategy"));
     scene.run(&["resume", "q", "--yes"]).expect_exit(0);
     assert_eq!((replaced(&scene).len(), strategy(&scene)), (3, own));
 }
@@ -244,11 +243,18 @@ fn a_strategy_that_gitops_puts_back_stops_the_rollout() {
 #[test]
 fn a_member_that_lost_its_pvc_stops_the_restart() {
     let scene = three_members();
-    let delete = || scene.cluster(|cluster| cluster.remove("persistentvolumeclaims/data-q-2"));
-    assert!(
-        with_change_after_first_eviction(&scene, &RESTART, delete)
-            .contains("pvc/data-q-2 was deleted")
-    );
+    let reads = || {
+        let mut requests = scene.requests();
+        requests.retain(|request| request.path.contains("persistentvolumeclaims"));
+        requests.len()
+    };
+    let output = with_change_after_first_eviction(&scene, &RESTART, |running| {
+        scene.cluster(|cluster| cluster.remove("persistentvolumeclaims/data-q-2"));
+        // A pod of a scene returns at once, so one read could have the new pod and the old PVC.
+        let before = reads();
+        running.wait_until("another read", |_| reads() > before);
+    });
+    assert!(output.contains("pvc/data-q-2 was deleted"));
 }
 
 #[test]
