@@ -169,6 +169,9 @@ pub struct Copies {
     /// Whether a replica that starts empty gets all data from its primary by itself.
     pub resync_empty_replica: bool,
     pub follow_empty: FollowEmpty,
+    /// Whether the other members can refill one that starts empty, by the engine's own count of
+    /// shards, streams or queues. With `None` the roles decide, and all other members must respond.
+    pub(crate) can_refill: fn(&ProbeAnswers<'_>, &PodName) -> Option<Verdict>,
 }
 
 /// Which member makes the others delete their data if it starts empty.
@@ -187,6 +190,7 @@ impl Copies {
         accept_privileged_writes: false,
         resync_empty_replica: false,
         follow_empty: FollowEmpty::Never,
+        can_refill: |_, _| None,
     };
 }
 

@@ -3,7 +3,7 @@
 use super::removal::no_resync;
 use super::{HelperTask, MemberServer, ProbeAnswers};
 use crate::model::{ContainerName, CopyState, Needs, Objection, PartCopy, PodName, Rule, Workload};
-use crate::plan::{Check, Step, Timeout};
+use crate::plan::{Check, Step, Timeout, Undo};
 
 /// Whether a member that starts with empty volumes gets its data from the others.
 pub(crate) enum Resync {
@@ -27,6 +27,13 @@ pub struct RebuildRequest<'a> {
     pub servers: &'a [MemberServer],
 }
 
+impl RebuildRequest<'_> {
+    /// Whether the member does not exist yet, so that nothing is replaced.
+    pub(crate) fn is_addition(&self) -> bool {
+        !self.workload.has_member(self.name.as_str())
+    }
+}
+
 /// An engine's part of a rebuild. By default, an empty member joins and resyncs by itself.
 #[derive(Debug, Default)]
 pub struct Rebuild {
@@ -47,11 +54,19 @@ pub struct Rebuild {
     pub after: Vec<Step>,
     /// The engine's own check that the member has resynced, instead of the general one.
     pub resynced_when: Option<Check>,
+    /// The member with the only other copy of its data. If possible, it gets another node.
+    pub apart_from: Option<PodName>,
 }
 
 impl Rebuild {
     /// The timeout for copying all data of a member.
     pub const TIMEOUT: Timeout = Timeout::seconds(24 * 60 * 60);
+
+    /// Whether a step keeps the member from returning to its old volumes.
+    pub fn is_final(&self) -> bool {
+        let mut steps = self.before.iter().chain(&self.admission);
+        steps.any(|step| matches!(step.undo, Undo::Impossible { .. }))
+    }
 
     pub(crate) fn add_note(&mut self, note: &str) {
         self.note = Some(match &self.note {

@@ -14,6 +14,17 @@ const WRITERS: Writers = Writers {
     key: "{bar}",
 };
 
+const WITH_PASSWORD: [(&str, &str); 2] = [
+    (
+        "args: [",
+        "args: [--requirepass, secret, --masterauth, secret, ",
+    ),
+    (
+        "env:",
+        "env:\n        - {name: REDISCLI_AUTH, value: secret}",
+    ),
+];
+
 fn valkey(namespace: &Namespace, pod: &str, words: &[&str]) -> String {
     namespace
         .exec(pod, &[&["valkey-cli"], words].concat())
@@ -70,6 +81,32 @@ fn switchovers_and_scale_down_of_a_redis_cluster_lose_no_data() {
     a_master_is_migrated(&namespace);
     a_replica_is_moved_away_from_its_master_as_printed(&namespace);
     a_replica_is_removed_and_added_again(&namespace);
+}
+
+#[test]
+fn a_running_replica_is_rebuilt_in_a_cluster_with_a_password() {
+    let namespace = Namespace::new("shard-rebuild");
+    namespace.start(
+        &edited(&workload("redis-cluster"), &WITH_PASSWORD),
+        "shard",
+        6,
+    );
+    let create = "sh /scripts/create.sh && sleep 3 && seq -f 'SET key%g value' 30 | valkey-cli -c";
+    namespace.exec("shard-0", &["sh", "-c", create]).ok();
+    let before = namespace.until("shard", "three masters with a replica each", is_healthy);
+    let keys = valkey(&namespace, "shard-5", &["DBSIZE"]);
+    assert_ne!(keys, "0");
+
+    namespace.job("rebuild shard-5");
+    namespace.job("cleanup shard");
+    let after = namespace.until("shard", "three masters with a replica each", is_healthy);
+    assert_eq!(
+        row(&after, "shard-5")["share"],
+        row(&before, "shard-5")["share"]
+    );
+    assert_eq!(valkey(&namespace, "shard-5", &["DBSIZE"]), keys);
+    let state = valkey(&namespace, "shard-0", &["CLUSTER", "INFO"]);
+    assert!(state.contains("cluster_known_nodes:6"), "{state}");
 }
 
 fn switches_over(namespace: &Namespace, report: &Value) {
@@ -218,17 +255,7 @@ fn a_replica_is_removed_and_added_again(namespace: &Namespace) {
 #[test]
 fn the_slots_of_a_removed_or_added_shard_are_spread_evenly() {
     let namespace = Namespace::new("shard-spread");
-    let changes = [
-        ("replicas: 6", "replicas: 8"),
-        (
-            "args: [",
-            "args: [--requirepass, secret, --masterauth, secret, ",
-        ),
-        (
-            "env:",
-            "env:\n        - {name: REDISCLI_AUTH, value: secret}",
-        ),
-    ];
+    let changes = [&WITH_PASSWORD[..], &[("replicas: 6", "replicas: 8")]].concat();
     namespace.start(&edited(&workload("redis-cluster"), &changes), "shard", 8);
     let shell = |script: &str| namespace.exec("shard-0", &["sh", "-ec", script]).ok();
     shell(

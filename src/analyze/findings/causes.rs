@@ -20,8 +20,8 @@ use crate::analyze::facts::context::{DatabaseContext, OrdinalContext, SetContext
 use crate::analyze::facts::{Facts, PodState};
 use crate::analyze::{is_for_writes, is_primary_label};
 use crate::model::{
-    Code, Command, Finding, FindingRef, Form, Member, Needs, Pod, PodManagement, Remedy, Severity,
-    Subject, Topology, Variant,
+    Call, Code, Command, Finding, FindingRef, Form, Member, Needs, Pod, PodManagement, Remedy,
+    Request, Severity, Subject, Topology, Variant,
 };
 
 /// Findings about a PVC or a PV that keep a pod from starting.
@@ -124,7 +124,7 @@ pub(crate) fn link(database: &DatabaseContext<'_>, topology: &Topology, sets: &m
             .get(&finding.reference())
             .map_or(&[][..], Vec::as_slice);
         for consequence in own {
-            inherit(finding, consequence);
+            inherit(finding, consequence, topology);
         }
         let is_symptom =
             |one: &Finding| one.severity == Severity::Warning && POD.contains(&one.code);
@@ -136,7 +136,7 @@ pub(crate) fn link(database: &DatabaseContext<'_>, topology: &Topology, sets: &m
 
 /// Gives a cause the severity of a consequence, and those of its commands that help while the cause
 /// remains.
-fn inherit(cause: &mut Finding, consequence: &Finding) {
+fn inherit(cause: &mut Finding, consequence: &Finding, topology: &Topology) {
     cause.severity = cause.severity.min(consequence.severity);
     if consequence.code == Code::PodWithoutMember
         && consequence.subject == cause.subject
@@ -145,11 +145,16 @@ fn inherit(cause: &mut Finding, consequence: &Finding) {
         let stop = |command: Command| Remedy::new("stop the pods of the second cluster", command);
         cause.options.extend(consequence.next.clone().map(stop));
     }
+    let moves_member = cause.options.iter().any(is_migration);
     let position = match consequence.code {
         Code::VolumeFull | Code::FormerPrimary => 0,
+        // A majority that returns with its volumes has every write; a recovery may lose some.
+        Code::NoPrimary if topology.has_lost_majority && moves_member => cause.options.len(),
         // A pod is mended without losing data; a node may take hours.
         Code::NoPrimary if cause.code == Code::NodeNotReady => 0,
-        Code::NoPrimary | Code::MemberNotServing => cause.options.len(),
+        Code::SlotsUnserved if !consequence.options.iter().any(is_failover) => return,
+        Code::SlotsUnserved if cause.code == Code::NodeNotReady => 0,
+        Code::NoPrimary | Code::SlotsUnserved | Code::MemberNotServing => cause.options.len(),
         // A node or a volume does not fail because of the template.
         Code::RolloutStuck if POD.contains(&cause.code) => cause.options.len(),
         _ => return,
@@ -163,6 +168,18 @@ fn inherit(cause: &mut Finding, consequence: &Finding) {
     };
     let options: Vec<Remedy> = consequence.options.iter().filter(is_new).cloned().collect();
     cause.options.splice(position..position, options);
+}
+
+fn calls(option: &Remedy) -> impl Iterator<Item = &Call> {
+    option.command.iter().flat_map(|command| &command.calls)
+}
+
+fn is_failover(option: &Remedy) -> bool {
+    calls(option).any(|call| matches!(call, Call::Plugin(_, Request::Failover(_))))
+}
+
+fn is_migration(option: &Remedy) -> bool {
+    calls(option).any(|call| matches!(call, Call::Plugin(_, Request::Migrate(_))))
 }
 
 type Explanation<'s> = Option<Vec<&'s Finding>>;

@@ -264,11 +264,7 @@ pub(super) fn rebuild(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) 
             clone: Some(member.join()?),
             ..Rebuild::default()
         };
-        if !request
-            .workload
-            .ordinals()
-            .any(|ordinal| request.workload.pod_name(ordinal) == *request.name)
-        {
+        if request.is_addition() {
             return Ok(joining);
         }
         if answers

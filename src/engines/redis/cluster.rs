@@ -116,6 +116,24 @@ impl<'s> ClusterView<'s> {
             .filter(|entry| entry.node.master.is_none() && entry.node.slots > 0)
     }
 
+    /// Whether a node is marked as failing, or its pod does not respond.
+    pub(super) fn has_failed(&self, entry: &ClusterNode<'_>) -> bool {
+        let is_silent = |probed: &ProbedPod<'_>| probed.node().is_none();
+        !entry.failure_reporters.is_empty() || self.probed_pod(entry).is_some_and(is_silent)
+    }
+
+    /// Returns the masters that have failed, and still have their slots.
+    pub(super) fn failed_masters(&self) -> impl Iterator<Item = &ClusterNode<'s>> {
+        self.serving_masters()
+            .filter(|master| self.has_failed(master))
+    }
+
+    /// Whether a replica of a master responds.
+    pub(super) fn has_successor(&self, master: &ClusterNode<'_>) -> bool {
+        self.replicas(&master.node.id)
+            .any(|replica| replica.pod.is_some() && !self.has_failed(replica))
+    }
+
     /// Returns the pods whose nodes report that the cluster is down.
     pub(super) fn pods_reporting_down(&self) -> Vec<&'s str> {
         let down = |probed: &&ProbedPod<'_>| {

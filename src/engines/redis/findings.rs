@@ -527,15 +527,25 @@ fn unserved_slots(workload: &Workload, view: &ClusterView<'_>) -> Option<Finding
     } else {
         format!("is down according to {} (cluster_state fail)", few(&down))
     };
-    Some(
-        Finding::new(
-            Severity::Critical,
-            Code::SlotsUnserved,
-            workload.database_subject(),
-            &predicate,
-        )
-        .why(why),
+    let finding = Finding::new(
+        Severity::Critical,
+        Code::SlotsUnserved,
+        workload.database_subject(),
+        &predicate,
     )
+    .why(why);
+
+    let is_replaceable = |master: &ClusterNode<'_>| {
+        view.probed_pod(master).and_then(ProbedPod::node).is_none() && view.has_successor(master)
+    };
+    if !view.failed_masters().any(is_replaceable) {
+        return Some(finding);
+    }
+    let failover = Request::Failover(workload.database_name().into());
+    Some(finding.option(
+        "replace a failed master with its replica",
+        Command::plugin(&workload.meta.namespace, failover),
+    ))
 }
 
 /// Nodes of this StatefulSet that others mark as failing. Failing nodes without a pod are reported

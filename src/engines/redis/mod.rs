@@ -9,6 +9,7 @@ pub(super) mod clients;
 mod cluster;
 mod cluster_addition;
 mod cluster_removal;
+mod cluster_replacement;
 mod configuration;
 mod consumers;
 mod findings;
@@ -117,6 +118,7 @@ pub(super) const ENGINE: Engine = Engine {
     copies: Copies {
         resync_empty_replica: true,
         follow_empty: FollowEmpty::Primary,
+        can_refill: cluster_replacement::can_refill,
         ..Copies::USUAL
     },
     fixed_settings: FixedSettings {

@@ -1,7 +1,9 @@
 //! The commands that change a server or a sentinel, or whose output another command reads.
 
 use super::CLIENT;
-use crate::engine_api::operation::Parameter::{Host, Number, OneOf, Optional, Path, Text, Word};
+use crate::engine_api::operation::Parameter::{
+    Host, Name, Number, OneOf, Optional, Path, Text, Word,
+};
 use crate::engine_api::operation::{Definition, operations};
 use crate::engine_api::script::change_argv;
 use crate::plan::HELPER_INPUT;
@@ -15,6 +17,7 @@ const OWN_NODES: &str = concat!(
     include_str!("../recipients.sh"),
     include_str!("own-nodes.sh")
 );
+const FORGET: &str = include_str!("forget.sh");
 const MEET: &str = include_str!("meet.sh");
 const SLOTS: &str = concat!(include_str!("../recipients.sh"), include_str!("slots.sh"));
 const MODULES: &str = include_str!("modules.sh");
@@ -27,7 +30,10 @@ operations! {
     REJOIN = "redis.rejoin-cluster" (Host, Word, Optional(&Word))
         => |args| server(&[OWN_NODES, MEET, include_str!("rejoin.sh")].concat(), args);
     REMOVE_NODE = "redis.remove-node" (Word)
-        => |args| server(&[OWN_NODES, include_str!("remove-node.sh")].concat(), args);
+        => |args| server(&[OWN_NODES, FORGET, include_str!("remove-node.sh")].concat(), args);
+    /// The pod of the new node, and the IDs of the nodes that it replaces.
+    REPLACE_NODE = "redis.replace-node" (Name) [Word]
+        => |args| server(&[OWN_NODES, FORGET, MEET, include_str!("replace-node.sh")].concat(), args);
     /// The node ID of the master, and those of the masters that get its slots.
     SPREAD_SLOTS = "redis.spread-slots" (Word, Word) [Word]
         => |args| server(&[SLOTS, include_str!("spread-slots.sh")].concat(), args);
@@ -108,6 +114,8 @@ operations! {
         => |args| server(include_str!("promotion/cluster-failover.sh"), args);
     CLUSTER_FAILOVER_FORCE = "redis.cluster-failover-force" ()
         => |_| server(include_str!("promotion/cluster-failover.sh"), &["FORCE"]);
+    CLUSTER_FAILOVER_TAKEOVER = "redis.cluster-failover-takeover" ()
+        => |_| server(include_str!("promotion/cluster-failover.sh"), &["TAKEOVER"]);
     PREPARE_FILES = "redis.prepare-files" (OneOf(&["yes", "no"]))
         => |args| server(include_str!("promotion/prepare-files.sh"), args);
     SAVE_SNAPSHOT = "redis.save-snapshot" ()

@@ -6,7 +6,7 @@ use super::promotion::{
 };
 use super::removal::{check_no_cascade, replicating_check};
 use super::topology::{ProbedPod, ProbedPods, is_cluster, read_pods};
-use super::{only_sentinel, operations};
+use super::{cluster_replacement, only_sentinel, operations};
 use crate::engine_api::removal::no_resync;
 use crate::engine_api::{
     Addition, AdditionRequest, HelperTask, MemberServer, OldVolume, ProbeAnswers, Rebuild,
@@ -18,6 +18,10 @@ use crate::plan::{Check, Effect, RouteIs, Step, Undo, When};
 /// Plans the rebuild of a replica. Many templates start their first ordinal as a master, and the
 /// others as its replicas.
 pub(super) fn rebuild(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Rebuild {
+    let probed_pods = read_pods(answers.pods, answers.outputs);
+    if is_cluster(&probed_pods) {
+        return cluster_replacement::rebuild(&probed_pods, request);
+    }
     match resynced_when(answers, request.name) {
         Err(objection) => Rebuild::refused(objection),
         // The sentinels attach it, and clients ask them for the master.
@@ -184,12 +188,6 @@ pub(super) fn resynced_when(
     answers: &ProbeAnswers<'_>,
     name: &PodName,
 ) -> Result<Check, Objection> {
-    let probed_pods = read_pods(answers.pods, answers.outputs);
-    if is_cluster(&probed_pods) {
-        let description = "a Redis Cluster node stores its ID on its volume: with an empty one it \
-                           would not belong to the cluster";
-        return Err(no_resync(description));
-    }
     let masters: Vec<&Member> = answers.topology.primaries().collect();
     match masters.as_slice() {
         [master] if master.pod == *name => Err(no_resync(format!(
@@ -211,6 +209,9 @@ pub(super) fn restart_risk(answers: &ProbeAnswers<'_>, name: &PodName) -> Option
     let own = probed_pods.named(name.as_str());
     if own.is_some_and(|own| only_sentinel(&own.pod.containers).is_some()) {
         return None;
+    }
+    if is_cluster(&probed_pods) && own.and_then(ProbedPod::server).is_none() {
+        return cluster_replacement::restart_risk(&probed_pods, name);
     }
     let own = own.filter(|probed| probed.is_master());
     if let Some(master) = own

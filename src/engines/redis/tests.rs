@@ -1,7 +1,8 @@
 use super::ENGINE;
 use crate::engine_api::{ProbeAnswers, Removal, RemovalRequest};
 use crate::engines::tests::{
-    blockers_of, findings_of, probe_result, probe_stdout, read, recorded, roles,
+    blockers_of, findings_of, probe_result, probe_stdout, read, rebuild, recorded, refusal_of,
+    roles,
 };
 use crate::model::{
     Answer, Code, ContainerSpec, Known, Member, Objection, ObjectionKind, Pod, PodName,
@@ -312,13 +313,6 @@ fn only_a_replica_without_unique_data_may_start_empty() {
     assert_eq!(
         resync("healthy", "node", &NODE, "node-2"),
         "node-2 replicates from its master"
-    );
-    assert_refused(
-        "healthy",
-        "shard",
-        &SHARD,
-        "shard-5",
-        "resync: a Redis Cluster node",
     );
 }
 
@@ -708,4 +702,40 @@ fn scripts_that_save_a_role_at_the_same_time_leave_a_whole_file() {
     }
     assert_eq!(std::fs::read_to_string(&file).unwrap(), "port 6379\n");
     assert_eq!(std::fs::read_dir(directory.path()).unwrap().count(), 1);
+}
+
+#[test]
+fn a_cluster_node_is_replaced_only_while_working_masters_have_all_slots() {
+    let replace = |responding: &[&str], member| {
+        rebuild(
+            &ENGINE,
+            &pods("shard"),
+            &answers("healthy", responding),
+            member,
+            6,
+        )
+    };
+    assert_eq!(
+        refusal_of(replace(&SHARD, "shard-0")),
+        "copyKept: shard-0 is the master of 5461 slots"
+    );
+    for member in ["shard-0", "shard-5"] {
+        assert_eq!(
+            refusal_of(replace(&SHARD[1..], member)),
+            "copyKept: shard-0 has failed, and is still the master of 5461 slots"
+        );
+    }
+
+    // Another replica may be down too. Only the node of this member is forgotten.
+    let topology = read(&ENGINE, &pods("shard"), &answers("healthy", &SHARD));
+    let replica = &topology.members[5];
+    let planned = replace(&SHARD[..4], "shard-5");
+    assert_eq!(planned.objection, None);
+    let master = planned.apart_from.expect("a master");
+    assert_eq!(replica.share, Some(format!("replica of {master}")));
+    let step = planned.admission.expect("a step");
+    assert_eq!(
+        step.effect.operations()[0].1.arguments,
+        ["shard-5", replica.name.as_deref().expect("an ID")]
+    );
 }

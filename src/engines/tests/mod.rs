@@ -18,8 +18,8 @@ use std::path::Path;
 
 use super::*;
 use crate::engine_api::{
-    FailoverDetails, HelperTask, Maintenance, ProbeAnswers, Promotion, Rejoin, Removal,
-    RemovalRequest, StopRequest, blockers,
+    FailoverDetails, HelperTask, Maintenance, MemberServer, ProbeAnswers, Promotion, Rebuild,
+    RebuildRequest, Rejoin, Removal, RemovalRequest, StopRequest, blockers,
 };
 use crate::model::{
     Answer, Code, ContainerSpec, Known, Objection, Obstacle, Probe, Role, Rule, Severity, Verdict,
@@ -211,6 +211,43 @@ pub(crate) fn removal(
         (removed, remaining),
         |answers, request| engine.removal(answers, request),
     )
+}
+
+/// Returns an engine's plan to replace a member of a StatefulSet with so many `replicas`.
+pub(crate) fn rebuild(
+    engine: &Engine,
+    pods: &[Pod],
+    outputs: &[ProbeOutput],
+    replaced: &str,
+    replicas: u32,
+) -> Rebuild {
+    let mut workload = Workload {
+        replicas,
+        ..Workload::default()
+    };
+    let (set, _) = replaced.rsplit_once('-').expect("an ordinal");
+    workload.meta.name = set.to_owned();
+    let container = ContainerName::from("main");
+    let server = |pod| MemberServer::in_container(pod, container.clone());
+    let request = RebuildRequest {
+        workload: &workload,
+        name: &replaced.into(),
+        container: &container,
+        is_absent: true,
+        servers: &pods.iter().map(server).collect::<Vec<_>>(),
+    };
+    with_request(engine, pods, outputs, ("", &[]), |answers, _| {
+        let mut rebuild = engine.rebuild(answers, &request);
+        let verdict = (engine.copies.can_refill)(answers, request.name);
+        rebuild.objection = verdict.and_then(Verdict::objection).or(rebuild.objection);
+        rebuild
+    })
+}
+
+/// The reason against a rebuild, as `code: reason`; empty if there is none.
+pub(crate) fn refusal_of(rebuild: Rebuild) -> String {
+    let describe = |one: Objection| format!("{}: {}", one.rule.code(), one.reason);
+    rebuild.objection.map_or_default(describe)
 }
 
 /// Returns what an engine needs while a member is down for a short time.

@@ -123,6 +123,11 @@ pub(crate) fn node_off_unconfirmed(node: &str, pod: &str, rule: &str) -> Objecti
 
 /// Refuses unless the primary, or the other peers together, are known to have all data.
 pub(crate) fn check_other_copies(situation: &Situation<'_>, name: &PodName) -> Option<Objection> {
+    let can_refill = situation.engine.copies.can_refill;
+    if let Some(verdict) = situation.with_answers(|answers| can_refill(answers, name)) {
+        return verdict.objection();
+    }
+
     let topology = &situation.topology;
     let refuse =
         |kind, why: String| Some(Rule::CopyKept.objection(kind, why).requirement(HAS_COPY));

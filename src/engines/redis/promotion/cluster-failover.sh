@@ -1,5 +1,5 @@
 # Promotes this replica in its cluster. The master pauses its clients until the replica has caught
-# up; with FORCE as $mode the master is not involved.
+# up; with FORCE as $mode the master is not involved, and with TAKEOVER no other master either.
 mode=${1-}
 
 case $(cli CLUSTER NODES) in *myself,master*) ok ;; esac

@@ -1,9 +1,9 @@
 //! Failover in a Redis Cluster that has not replaced a failed master by itself: its replicas are
-//! not allowed to, or lag too much.
+//! not allowed to, lag too much, or too few masters are left to vote.
 //!
-//! A majority of masters must vote for the replica. The old master learns from them that another
-//! node serves its slots, and becomes its replica. So its pod is deleted only after the promotion,
-//! and may start again immediately.
+//! A majority of masters votes for the replica; without one, it takes over by itself. The old
+//! master learns from the others that another node serves its slots, and becomes its replica. So
+//! its pod is deleted only after the promotion, and may start again immediately.
 //! <https://redis.io/docs/latest/commands/cluster-failover/>
 
 use super::Failover;
@@ -15,13 +15,13 @@ use crate::engines::redis::operations;
 use crate::engines::redis::server::Server;
 use crate::engines::redis::topology::ProbedPod;
 use crate::model::{Objection, Rule};
-use crate::phrase::{few, text};
+use crate::phrase::{Text, few, text};
 use crate::plan::{Step, Timeout};
 
 /// Timeout until all nodes report the new master.
 const STEP_TIMEOUT: Timeout = Timeout::seconds(120);
 
-/// The hint for a cluster without a majority of masters.
+/// The hint for a cluster in which no master can be matched to a pod.
 pub(super) const TAKEOVER_HINT: &str = "bring the other masters back first; if they are confirmed \
     to be down, run `CLUSTER FAILOVER TAKEOVER` on a replica: it takes over without a vote";
 
@@ -35,25 +35,30 @@ pub(super) fn promotion(failover: &Failover<'_>) -> Promotion<FailoverDetails> {
 
     let to = &failover.request.candidate;
     let from = failover.failed_primary.pod.as_str();
-    let description = format!("promote {} (CLUSTER FAILOVER FORCE)", to.pod.name);
-    let promote = failover.promote(
-        to.command(description, operations::CLUSTER_FAILOVER_FORCE.with(&[])),
-        STEP_TIMEOUT,
-    );
+    let (mode, operation) = if has_majority(&view) {
+        ("FORCE", operations::CLUSTER_FAILOVER_FORCE)
+    } else {
+        ("TAKEOVER", operations::CLUSTER_FAILOVER_TAKEOVER)
+    };
+    let description = format!("promote {} (CLUSTER FAILOVER {mode})", to.pod.name);
+    let promote = failover.promote(to.command(description, operation.with(&[])), STEP_TIMEOUT);
     let ensures = promote
         .ensures
         .into_iter()
         .chain(shard_siblings(failover).map(|(member, _)| replicates_from(member, to)))
         .collect();
 
+    let mut notes = vec![
+        "the nodes redirect cluster clients to the new master".into(),
+        text!(
+            "the cluster makes {from} a replica when it restarts, and discards data that exists \
+             only on {from}"
+        ),
+    ];
+    notes.extend(other_masters_note(failover, &view));
+
     Promotion {
-        notes: vec![
-            "the nodes redirect cluster clients to the new master".into(),
-            text!(
-                "the cluster makes {from} a replica when it restarts, and discards data that \
-                 exists only on {from}"
-            ),
-        ],
+        notes,
         promote: vec![Step { ensures, ..promote }],
         details: FailoverDetails {
             unreplicated: Unreplicated::of(failover.data_loss()),
@@ -109,7 +114,7 @@ fn objections(failover: &Failover<'_>, view: &ClusterView<'_>) -> Vec<Objection>
 
     let mut objections = failover.check_replica(&failover.request.candidate, failover.candidate);
     objections.extend(failover.check_most_advanced(shard_siblings(failover)));
-    objections.extend(check_majority(view));
+    objections.extend(check_takeover(view));
     let moving = view.pods_migrating_slots();
     if !moving.is_empty() {
         let reason = format!("slots are being migrated to or from {}", few(&moving));
@@ -122,23 +127,53 @@ fn objections(failover: &Failover<'_>, view: &ClusterView<'_>) -> Vec<Objection>
     objections
 }
 
-/// A majority of masters must be able to vote.
-fn check_majority(view: &ClusterView<'_>) -> Option<Objection> {
-    let can_vote = |entry: &&ClusterNode<'_>| {
-        entry.failure_reporters.is_empty()
-            && view
-                .probed_pod(entry)
-                .is_none_or(|probed| probed.node().is_some())
-    };
+/// Whether enough masters are left to elect a replica.
+fn has_majority(view: &ClusterView<'_>) -> bool {
     let all = view.serving_masters().count();
-    let voting = view.serving_masters().filter(can_vote).count();
-    if is_majority(voting, all) {
+    is_majority(all - view.failed_masters().count(), all)
+}
+
+/// A takeover needs no vote. So masters that still run would keep their slots on the other side of
+/// a network partition, and may be the majority there.
+fn check_takeover(view: &ClusterView<'_>) -> Option<Objection> {
+    if has_majority(view) {
         return None;
     }
+    let may_run = |master: &&ClusterNode<'_>| {
+        let responds = view.probed_pod(master).and_then(ProbedPod::node).is_some();
+        responds || master.failure_reporters.is_empty()
+    };
+    let running = view.failed_masters().filter(may_run);
+    let names: Vec<String> = running.map(|master| view.display_name(master)).collect();
+    if names.is_empty() {
+        return None;
+    }
+    let all = view.serving_masters().count();
+    let voting = all - view.failed_masters().count();
+    let reason = format!(
+        "{voting} of {all} masters can vote, and {} may still run",
+        few(&names)
+    );
     Some(
         Rule::Manager
-            .permanent(format!("{voting} of {all} masters can vote"))
-            .requirement("a majority of masters must elect the new one")
-            .fix(TAKEOVER_HINT),
+            .transient(reason)
+            .requirement("a replica takes over without a vote only if the other masters are down")
+            .fix("check the network between the nodes, also on the port of the cluster bus"),
     )
+}
+
+/// The note on the failed masters of other shards.
+fn other_masters_note(failover: &Failover<'_>, view: &ClusterView<'_>) -> Option<Text> {
+    let own = candidate_pod(failover)?.node()?.master.as_ref()?;
+    let others = view.failed_masters().filter(|other| other.node.id != *own);
+    let names: Vec<String> = others.map(|other| view.display_name(other)).collect();
+    if names.is_empty() {
+        return None;
+    }
+    let note = text!(
+        "the slots of {} stay down: unless the cluster then elects a master for them, repeat this \
+         failover",
+        few(&names)
+    );
+    Some(note.essential())
 }

@@ -956,6 +956,7 @@ fn a_cluster_replica_replaces_a_failed_master_with_a_majority() {
         };
         *stdout = stdout.replace(" master - ", " master,fail - ");
     }
+    // The masters that are marked as failing still respond.
     assert_eq!(codes(&alone, to), ["manager"]);
     let description = with_answers("shard", &alone, super::MANAGER.quorum_loss_hint);
     assert!(

@@ -54,7 +54,11 @@ pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>) 
         return objections;
     }
 
-    objections.extend(check_other_copies(situation, name));
+    if let Some(objection) = check_other_copies(situation, name)
+        && !objections.contains(&objection)
+    {
+        objections.push(objection);
+    }
     if situation.is_primary(name) {
         return objections;
     }
@@ -306,10 +310,11 @@ pub(super) fn plan_rebuild(
         )
     };
     let notes = notes.into_iter().chain(neighbours).collect();
+    let is_final = member.is_absent || fill.is_final();
     MoveSteps {
         summary,
         to,
-        retained_notes: vec![retained_note(situation, relocation, member.is_absent)],
+        retained_notes: vec![retained_note(situation, relocation, is_final)],
         notes,
         confirmations: Vec::from_iter(silent.map(|node| node_off_confirmation(node.as_str()))),
         max_downtime: None,

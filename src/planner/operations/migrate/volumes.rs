@@ -11,9 +11,9 @@ use crate::model::{
 };
 use crate::plan::{Check, ObjectRef, PodIs, Relocation};
 use crate::planner::Situation;
-use crate::planner::parts::access;
 use crate::planner::parts::crash_loop::is_server_down;
 use crate::planner::parts::fence::check_volume_exists;
+use crate::planner::parts::{access, helper};
 
 /// The resources that every migration must be able to read.
 const REQUIRED_RESOURCES: [Resource; 5] = [
@@ -179,7 +179,15 @@ impl<'a> MemberVolumes<'a> {
                 .primaries()
                 .any(|primary| situation.node_of(&primary.pod) == Some(&node.name()))
         };
-        nodes.sort_by_key(|node| (target::members_on(situation, node), has_primary(node)));
+        let other_copy = helper::plan_fill(situation, name, is_absent).apart_from;
+        let avoided = other_copy.and_then(|other| situation.node_of(&other).cloned());
+        nodes.sort_by_key(|node| {
+            (
+                avoided == Some(node.name()),
+                target::members_on(situation, node),
+                has_primary(node),
+            )
+        });
         for node in nodes {
             let member = adjusted(Self::on_node(situation, name, Some(&node.name()))?);
             if fit::rejection_reasons(situation, &member, node).is_empty() {

@@ -2,7 +2,7 @@
 
 use itertools::Itertools;
 
-use super::{Method, Promote, checks, full_volume, refusal, transfer};
+use super::{Method, Promote, checks, failed_shard, full_volume, refusal, transfer};
 use crate::analyze::facts::{PodState, Row};
 use crate::model::{
     Code, DATABASE_ANNOTATION, Known, NodeName, Objection, ObjectionKind, Pod, PodName, Role, Rule,
@@ -75,8 +75,14 @@ impl Refusal {
 pub fn candidates(situation: &Situation<'_>, request: &Promote) -> Result<Vec<Candidate>, Refusal> {
     check_replaceable(situation, request)?;
 
+    let mut rows = followers(situation);
+    let has_lost_primary = |row: &&Row| failed_shard::has_lost_primary(situation, &row.pod);
+    if request.failover.is_some() && situation.is_sharded() && rows.iter().any(has_lost_primary) {
+        rows.retain(has_lost_primary);
+    }
+
     let mut found = Vec::new();
-    for row in followers(situation) {
+    for row in rows {
         let objections = request
             .overrides
             .remaining(objections(situation, &row.pod, request));

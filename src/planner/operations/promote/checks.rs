@@ -135,11 +135,8 @@ pub fn check_failover_permitted(situation: &Situation<'_>) -> Option<Objection> 
 
 fn check_roles_of_shards(situation: &Situation<'_>, request: &Promote) -> Vec<Objection> {
     let mut found = Vec::from_iter(check_queried(situation));
-    if request.failover.is_some()
-        && let Ok(failed) = failed_primary::find(situation, request)
-    {
-        found.extend(check_roles_known(situation, &[failed.pod]));
-    } else {
+    // In a failover, only the shard of the candidate counts.
+    if request.failover.is_none() {
         found.extend(check_roles_known(situation, &[]));
     }
     found

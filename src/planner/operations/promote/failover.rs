@@ -6,7 +6,7 @@
 
 use super::parts::{PlanParts, ask_engine};
 use super::phases::{self, Promoted, only_primaries};
-use super::{Planning, candidates, fence, loss, pod_fence};
+use super::{Planning, candidates, failed_shard, fence, loss, pod_fence};
 use crate::engine_api::{FailedPrimary, FailoverDetails, PromotionRequest, Redirect, Rejoin};
 use crate::model::{Objection, PodName};
 use crate::phrase::{Text, text};
@@ -78,6 +78,7 @@ impl Failover {
             found.extend(candidates::check_ready(situation, to));
         }
         found.extend(self.parts.objections(situation));
+        found.extend(failed_shard::check_unreachable(situation, from));
         found.extend(role_reset::check_roles_last(situation, [from, to]));
         found
     }

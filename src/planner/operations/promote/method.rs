@@ -11,7 +11,7 @@ use super::switchover::Switchover;
 use super::transfer::{self, StepDown, Transfer};
 use super::two_primaries::KeepPrimary;
 use super::volumes::VolumeExchange;
-use super::{Planning, Promote, checks, flags, obstacles, parts, recover, refusal};
+use super::{Planning, Promote, checks, failed_shard, flags, obstacles, parts, recover, refusal};
 use crate::engine_api::{LeaderTransfer, OldPrimary};
 use crate::model::{Objection, PodName, Rule};
 use crate::phrase::text;
@@ -91,6 +91,10 @@ pub fn choose_method<'a>(
     if is_failover && situation.topology.has_lost_majority {
         let requested = requested.cloned();
         return Ok(Choice::Method(Method::Recovery { requested }));
+    }
+
+    if is_failover && requested.is_none() && situation.is_sharded() {
+        return failed_shard::choose(situation, request).map(Choice::Method);
     }
 
     if let LeaderTransfer::StepDown(_) = leader_transfer {

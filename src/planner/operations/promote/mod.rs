@@ -10,6 +10,7 @@ pub(in crate::planner) mod checks;
 mod election;
 mod exchange;
 mod failed_primary;
+mod failed_shard;
 mod failover;
 mod failover_by_exchange;
 mod fence;

@@ -2,7 +2,7 @@
 //! the engine, and the route of the clients.
 
 use super::old_primary::{is_safe_restart_recorded, next_restart_backoff, replace_pod};
-use super::{Planning, Promote, candidates, checks, failed_primary, full_volume};
+use super::{Planning, Promote, candidates, checks, failed_primary, failed_shard, full_volume};
 use crate::analyze::facts::poolers::proxy;
 use crate::engine_api::{MemberServer, OldPrimary, PlanPromotion, Promotion, PromotionRequest};
 use crate::model::{Known, Objection, PodName, Rule};
@@ -107,7 +107,9 @@ impl<Details> PlanParts<Details> {
         let mut notes = promotion.notes.clone();
         notes.extend(full_volume::note(situation, &self.to));
         for replica in &self.unreachable {
-            let note = if promotion.starts_new_log || situation.is_left_behind(replica) {
+            let note = if situation.is_sharded() {
+                text!("{replica} cannot be reached, and may have data that {new_primary} lacks")
+            } else if promotion.starts_new_log || situation.is_left_behind(replica) {
                 left_out_note(situation, replica, new_primary)
             } else {
                 unreachable_note(situation, replica, new_primary)
@@ -180,6 +182,9 @@ pub(super) fn find_old_primary(
     to: &PodName,
     request: &Promote,
 ) -> Result<OldPrimary, Objection> {
+    if request.failover.is_some() && situation.is_sharded() {
+        return failed_shard::find(situation, to).map(OldPrimary::Failed);
+    }
     if request.failover.is_some() {
         return failed_primary::find(situation, request).map(OldPrimary::Failed);
     }
@@ -201,12 +206,19 @@ pub(super) fn engine_request<'a>(
     let candidate = member_server(situation, to)?;
     let unreachable = match old_primary {
         OldPrimary::Healthy(_) => Vec::new(),
+        OldPrimary::Failed(_) if situation.is_sharded() => {
+            failed_shard::unreachable_replicas(situation, &from)
+        }
         OldPrimary::Failed(_) => left_out_of_failover(situation, &from, to, request),
     };
+    let mut absent = unreachable.clone();
+    if request.failover.is_some() && situation.is_sharded() {
+        absent.extend(situation.unresponsive());
+    }
 
     let mut siblings = Vec::new();
     for row in &situation.database.rows {
-        if row.wanted && row.pod != *to && row.pod != from && !unreachable.contains(&row.pod) {
+        if row.wanted && row.pod != *to && row.pod != from && !absent.contains(&row.pod) {
             siblings.push(member_server(situation, &row.pod)?);
         }
     }
