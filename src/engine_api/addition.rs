@@ -1,6 +1,7 @@
 //! Addition of a member: the types that engines share.
 
 use itertools::Itertools;
+use jiff::Timestamp;
 
 use super::voting_group::non_member_finding;
 use super::{Engine, HelperTask, MemberServer, ProbeAnswers};
@@ -24,6 +25,8 @@ pub struct AdditionRequest<'a> {
     pub added_after: u32,
     /// Whether the member starts on orphaned PVCs.
     pub reuses_volume: bool,
+    /// When its orphaned PVCs were created, whatever becomes of them. It was removed after that.
+    pub old_claims_created: Option<Timestamp>,
     /// The current members.
     pub servers: &'a [MemberServer],
     /// The commands, arguments and variables (`NAME=VALUE`) of the server and the init containers,

@@ -82,7 +82,7 @@ pub(super) const ENGINE: Engine = Engine {
         "every replica accepts writes: redirect clients in the proxy or load balancer in front of \
          it",
     ),
-    resync: Resync::Never("tables that are not replicated would be lost"),
+    resync: Resync::Never("refilling an empty ClickHouse replica has not been tested"),
     role_probes: &[ID],
     peer_ports: &[9009],
     log_files: Some("/var/log/clickhouse-server/*.err.log"),

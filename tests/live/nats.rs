@@ -3,7 +3,9 @@
 use crate::etcd::loses_its_majority;
 use crate::migrate::migrate_member;
 use crate::restart::restart;
-use crate::support::{Namespace, codes, finding, proves, row, rows, short, workload};
+use crate::support::{
+    Namespace, Node, codes, edited, eventually, finding, proves, row, rows, short, workload,
+};
 
 /// Sends a request to a server as a client without a name, and prints the response.
 const REQUEST: &str = r#"{ printf 'CONNECT {}\r\nSUB answer 1\r\nPUB %s answer %s\r\n%s\r\n' "$1" \
@@ -197,4 +199,67 @@ fn the_removed_server_rejoins(namespace: &Namespace) {
         "the removed server rejoins with its old volume after the others have restarted, as the \
          finding says",
     );
+}
+
+#[test]
+fn a_server_is_added_without_an_override_also_after_its_removal() {
+    let namespace = Namespace::new("nats");
+    namespace.start(&workload("nats"), "nats", 3);
+    namespace.until("nats", "three servers", |report| are_safe(report, 3));
+    set(&namespace, "CREATE", "ORDERS", r#""num_replicas":3"#);
+    write(&namespace, "ORDERS");
+    namespace.job("scale-up nats --replicas 4");
+    namespace.until("nats", "four servers", |report| are_safe(report, 4));
+
+    namespace.job("scale-down nats --replicas 3");
+    let refused = namespace.try_job("scale-up nats --replicas 4");
+    assert_eq!(refused.code, 4, "{refused:?}");
+    let restart = namespace.printed(&refused.stderr, "restart");
+    namespace.job(&restart.unwrap_or_else(|| panic!("no fix: {refused:?}")));
+    namespace.job("scale-up nats --replicas 4");
+    namespace.until("nats", "four servers", |report| are_safe(report, 4));
+    assert_data_complete(&namespace, "ORDERS");
+}
+
+#[test]
+fn a_rebuild_names_the_streams_that_only_a_lost_server_has() {
+    let account = "no_auth_user: app\n    accounts: {SHOP: {jetstream: enabled, users: [{user: \
+                   app, password: $SYSTEM_PASSWORD}]}, ";
+    let changes = [
+        ("accounts: {", account),
+        (
+            "server_name: $POD",
+            "server_name: $POD, server_tags: [$POD]",
+        ),
+    ];
+    let namespace = Namespace::new("nats");
+    namespace.start(&edited(&workload("nats"), &changes), "nats", 3);
+    namespace.until("nats", "three servers", |report| are_safe(report, 3));
+    set(&namespace, "CREATE", "ORDERS", r#""num_replicas":3"#);
+    set(&namespace, "CREATE", "PAIR", r#""num_replicas":2"#);
+    write(&namespace, "ORDERS");
+    write(&namespace, "PAIR");
+    let pair = request(&namespace, "$JS.API.STREAM.INFO.PAIR", "");
+    let lost = if pair.contains(r#""nats-1""#) {
+        "nats-1"
+    } else {
+        "nats-2"
+    };
+    let placed = format!(r#""num_replicas":1,"placement":{{"tags":["{lost}"]}}"#);
+    set(&namespace, "CREATE", "CART", &placed);
+
+    let node = Node::new(&namespace.field(&format!("pod/{lost}"), "{.spec.nodeName}"));
+    let _dead = node.kill();
+    node.until_down();
+    let rebuild = format!("rebuild {lost} --allow node-off");
+    eventually("a refusal that names the stream", || {
+        let refused = namespace.try_job(&rebuild);
+        assert_eq!(refused.code, 4, "{refused:?}");
+        let is_named = refused.stderr.contains("has a replica of CART\n");
+        is_named.then_some(()).ok_or(refused.stderr)
+    });
+    namespace.job(&format!("{rebuild} --allow data-loss"));
+    assert_data_complete(&namespace, "ORDERS");
+    assert_data_complete(&namespace, "PAIR");
+    proves("streams with two and three replicas survive a rebuild; one with a single one is named");
 }

@@ -95,6 +95,21 @@ fn switchovers_migration_scale_down_and_failover_of_patroni_lose_no_data() {
     the_leader_fails_while_patroni_is_paused(&namespace);
 }
 
+#[test]
+fn a_member_is_added_without_an_override_also_after_its_removal() {
+    let namespace = start();
+    let (leader, _) = members(&namespace);
+    sql(&namespace, &leader, "CREATE TABLE t AS SELECT 7 AS n");
+    namespace.job("scale-up pat --replicas 4");
+    assert_eq!(sql(&namespace, "pat-3", "SELECT n FROM t").trim(), "7");
+
+    namespace.job("scale-down pat --replicas 3");
+    sql(&namespace, &leader, "UPDATE t SET n = 8");
+    let added = namespace.job("scale-up pat --replicas 4").combined();
+    assert!(added.contains("the old data of pat-3 stays"), "{added}");
+    assert_eq!(sql(&namespace, "pat-3", "SELECT n FROM t").trim(), "8");
+}
+
 /// Changes of `patroni.yml`. Patroni drops all slots but its own, and overwrites `pg_hba.conf` if
 /// its rules are outside `bootstrap`.
 const IN_PRODUCTION: [(&str, &str); 4] = [

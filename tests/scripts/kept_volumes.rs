@@ -12,6 +12,7 @@ fn inspection(set: &StatefulSet) -> HelperTask {
     let servers = [set.server(0), set.server(1)];
     let added = set.server(LAST);
     let request = AdditionRequest {
+        old_claims_created: None,
         workload: &set.workload,
         name: added.name(),
         container: added.container,

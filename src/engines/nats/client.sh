@@ -53,24 +53,33 @@ flatten() {
     done
   done
 }
-# Prints the CONNECT message for the first user of the system account that has a password. The password reaches only the server.
-login() {
-  values=$(settings | flatten)
-  first() { printf '%s\n' "$values" | lines_like "$1" | head -n 1; }
-  account=$(first '*/system_account *') && account=${account#* }
-  password=$(first "*/accounts/${account:-\$SYS}/users/*/pass*")
+# Prints the first line of $values that matches $1.
+first() { printf '%s\n' "$values" | lines_like "$1" | head -n 1; }
+# Prints the CONNECT message for the first user with a password whose path in $values matches $1. The password reaches only the server.
+user_login() {
+  password=$(first "$1/pass*")
   if [ -z "$password" ]; then return; fi
   path=${password%% *}
   user=$(first "${path%/*}/user*")
   printf 'CONNECT {"user":"%s","pass":"%s","verbose":false,"name":"kubectl-stateful"}\r\n' "$(escaped "${user#* }")" "$(escaped "${password#* }")"
 }
+# The same for the system account.
+login() {
+  values=$(settings | flatten)
+  account=$(first '*/system_account *') && account=${account#* }
+  user_login "*/accounts/${account:-\$SYS}/users/*"
+}
 # Sends a request as the system account and prints the response, which is one line.
 request() {
-  request_subject=$1 payload=${2-}
   login=$(login)
   if [ -z "$login" ]; then
     failed "the server configuration has no user with a password in the system account"
   fi
+  send "$@"
+}
+# The same with the CONNECT message in $login.
+send() {
+  request_subject=$1 payload=${2-}
   inbox=_INBOX.kubectl-stateful.$(hostname).$$
   {
     printf '%s\r\nSUB %s 1\r\nPUB %s %s %s\r\n%s\r\n' "$login" "$inbox" "$request_subject" "$inbox" "${#payload}" "$payload"
@@ -82,10 +91,10 @@ request() {
   } 2>/dev/null | nc 127.0.0.1 4222 | {
     while read -r word rest; do
       case $word in
-        MSG) read -r output && printf '%s\n' "$output" && exit ;;
+        MSG) read -r response && printf '%s\n' "$response" && exit ;;
         -ERR) failed "NATS returned an error: $rest" ;;
       esac
     done
-    unknown "no response to the request of the system account"
+    unknown "no response to $request_subject"
   }
 }

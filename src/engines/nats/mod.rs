@@ -6,7 +6,9 @@
 //! contain none, as a user of the system account from the server's configuration. The recordings in
 //! `tests/data/nats` are from NATS 2.9.10 and 2.10.27.
 
+mod addition;
 mod removal;
+mod replacement;
 mod server;
 mod topology;
 
@@ -16,7 +18,7 @@ mod tests;
 use crate::engine_api::condition::{WithId, judge};
 use crate::engine_api::data_directory::DataFormat;
 use crate::engine_api::fingerprint::Fingerprint;
-use crate::engine_api::{Engine, LeaderTransfer, RemovalMethod, Resync};
+use crate::engine_api::{AdditionMethod, Copies, Engine, LeaderTransfer, RemovalMethod, Resync};
 
 /// How a workload is recognised as NATS.
 const FINGERPRINT: Fingerprint = Fingerprint {
@@ -45,12 +47,20 @@ pub(super) const ENGINE: Engine = Engine {
     probes: |_, _, container| vec![server::probe(container)],
     read: topology::topology,
     removal: RemovalMethod::Steps(removal::removal),
-    conditions: &[judge::<WithId<removal::ServerState>>],
+    conditions: &[
+        judge::<WithId<removal::ServerState>>,
+        judge::<replacement::Streams>,
+    ],
     leader_transfer: LeaderTransfer::Manual(
         "none is needed before a restart: a server that stops hands over its streams as fast by \
          itself",
     ),
-    resync: Resync::Never("streams with a single replica would be lost"),
+    resync: Resync::Verified(replacement::rebuild),
+    copies: Copies {
+        can_refill: replacement::can_refill,
+        ..Copies::USUAL
+    },
+    addition: AdditionMethod::planned(addition::addition),
     is_verified: true,
     role_probes: &[server::ID],
     operations: removal::OPERATIONS,

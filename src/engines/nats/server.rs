@@ -1,5 +1,8 @@
 //! Output of one server: its state, the meta group, and its streams.
 
+use std::collections::BTreeMap;
+
+use jiff::Timestamp;
 use serde::Deserialize;
 
 use crate::engine_api::script::probe_argv;
@@ -32,7 +35,24 @@ pub(super) struct Server {
     pub(super) name: String,
     pub(super) version: String,
     pub(super) connections: u32,
+    pub(super) start: Option<Timestamp>,
+    #[serde(default)]
+    cluster: Cluster,
     jetstream: Option<JetStream>,
+}
+
+#[derive(Default, Deserialize)]
+struct Cluster {
+    /// The routes of its configuration.
+    #[serde(default)]
+    urls: Vec<String>,
+}
+
+impl Server {
+    /// Whether its configuration names other servers, to which it connects when it starts.
+    pub(super) fn has_routes(&self) -> bool {
+        !self.cluster.urls.is_empty()
+    }
 }
 
 /// Empty when JetStream is off, or when the server was removed from the meta group.
@@ -107,6 +127,34 @@ pub(super) struct Stream {
     pub(super) name: String,
     pub(super) cluster: Option<Group>,
     config: Settings,
+    #[serde(default)]
+    pub(super) state: StreamState,
+}
+
+/// The last message of a replica.
+#[derive(Default, Deserialize)]
+pub(super) struct StreamState {
+    pub(super) last_seq: u64,
+    pub(super) last_ts: Option<Timestamp>,
+}
+
+/// The response to `STREAM.NAMES`.
+#[derive(Deserialize)]
+struct NamesPage {
+    total: usize,
+    streams: Option<Vec<String>>,
+    error: Option<serde::de::IgnoredAny>,
+}
+
+/// Parses the section `names`, without the accounts whose list is incomplete.
+fn stream_names(section: &str) -> BTreeMap<String, Vec<String>> {
+    let read = |line: &str| {
+        let (account, response) = line.split_once(' ')?;
+        let page: NamesPage = serde_json::from_str(response).ok()?;
+        let names = page.streams.unwrap_or_default();
+        (page.error.is_none() && names.len() == page.total).then(|| (account.to_owned(), names))
+    };
+    section.lines().filter_map(read).collect()
 }
 
 #[derive(Deserialize)]
@@ -122,6 +170,11 @@ impl Stream {
             .is_none_or(|group| group.leader().is_some())
     }
 
+    /// Whether both are replicas of one stream.
+    pub(super) fn is_same(&self, other: &Self) -> bool {
+        (&self.account, &self.name) == (&other.account, &other.name)
+    }
+
     /// Configured number of replicas.
     pub(super) fn replica_count(&self) -> usize {
         self.config.num_replicas
@@ -134,12 +187,19 @@ pub(super) struct Answer {
     pub(super) streams: Result<Vec<Stream>, String>,
     /// Whether login to the system account works.
     pub(super) has_system_account: bool,
+    /// The accounts that may have streams.
+    pub(super) accounts: Vec<String>,
+    /// The streams of the whole cluster, for each account in which the probe could log in. Only the
+    /// meta leader has them, and only while a server is down.
+    pub(super) stream_names: BTreeMap<String, Vec<String>>,
 }
 
 impl Answer {
     pub(super) fn read(outputs: &[&ProbeOutput], pod: &Pod) -> Result<Self, String> {
         let sections = Sections::read(outputs, pod, ID)?;
         let streams = sections.json::<Streams>("streams");
+        let details = streams.iter().flat_map(|all| &all.account_details);
+        let accounts = details.map(|account| account.name.clone()).collect();
         let of_account = |Account {
                               name,
                               stream_detail,
@@ -172,6 +232,8 @@ impl Answer {
             server: sections.json("server")?,
             streams: streams.and_then(all),
             has_system_account: sections.text("system").is_ok(),
+            accounts,
+            stream_names: sections.text("names").map_or_default(stream_names),
         })
     }
 

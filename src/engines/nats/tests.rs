@@ -1,7 +1,7 @@
 use super::ENGINE;
 use crate::engines::tests::{
-    blockers_of, findings_of, judge, objection_texts, pod, probe_stdout, read, recorded, removal,
-    replace_in_outputs, roles, scene, shown_states, without_pod,
+    blockers_of, findings_of, judge, objection_texts, pod, probe_stdout, read, rebuild, recorded,
+    refusal_of, removal, replace_in_outputs, roles, scene, shown_states, without_pod,
 };
 use crate::model::{
     Code, Known, Objection, ObjectionKind, ProbeOutput, Role, Severity, Topology, Verdict,
@@ -269,4 +269,66 @@ fn the_login_is_that_of_the_system_account_in_either_format_of_the_configuration
         login("accounts { APP { users: [{user: app, pass: x}] } }"),
         ""
     );
+}
+
+#[test]
+fn a_server_is_replaced_only_if_the_others_have_its_streams() {
+    let refusal = |outputs: &[ProbeOutput], pod_name| {
+        refusal_of(rebuild(&ENGINE, &ALL.map(pod), outputs, pod_name, 4))
+    };
+    assert_eq!(refusal(&answers(&ALL), "nats-1"), "");
+    assert_eq!(
+        refusal(&answers(&ALL), "nats-0"),
+        "allData: no other server that responds has a replica of CART3"
+    );
+    let lagging = replace_in_outputs(&answers(&ALL), r#""current": true"#, r#""current": false"#);
+    assert_eq!(
+        refusal(&lagging, "nats-2"),
+        "quorumKept: without nats-2, too few replicas of ORDERS are current"
+    );
+    assert_eq!(
+        refusal(&answers(&ALL[..2]), "nats-2"),
+        "quorumKept: 2 of 4 voters are up besides nats-2"
+    );
+}
+
+#[test]
+fn only_the_meta_leader_knows_the_streams_of_a_server_that_is_down() {
+    let refusal = |response: &str| {
+        let outputs = answers(&["nats-0", "nats-1", "nats-3"]);
+        let section = format!("# names\n$G {response}\n# end");
+        let outputs = replace_in_outputs(&outputs, "# end", &section);
+        refusal_of(rebuild(&ENGINE, &ALL.map(pod), &outputs, "nats-2", 4))
+    };
+    assert_eq!(refusal(r#"{"total":1,"streams":["ORDERS"]}"#), "");
+    assert_eq!(
+        refusal(r#"{"total":2,"streams":["LONE","ORDERS"]}"#),
+        "allData: no other server that responds has a replica of LONE"
+    );
+    for unusable in [
+        r#"{"total":2000,"streams":["ORDERS"]}"#,
+        r#"{"total":0,"streams":null,"error":{"code":503}}"#,
+        "",
+    ] {
+        let refusal = refusal(unusable);
+        assert!(refusal.contains("has not listed the streams"), "{refusal}");
+    }
+}
+
+#[test]
+fn a_new_server_is_refilled_when_it_has_the_messages() {
+    let refilled = |change: (&str, &str)| {
+        let mut outputs = answers(&["nats-0", "nats-1", "nats-3"]);
+        outputs.extend(replace_in_outputs(
+            &answers(&["nats-2"]),
+            change.0,
+            change.1,
+        ));
+        let check = EngineCheck::new("refilled", &[("pod", "nats-2")], "");
+        judge(&ENGINE, &ALL.map(pod), &outputs, &check) == Verdict::Passes
+    };
+    assert!(refilled(("", "")));
+    assert!(!refilled((r#""name": "ORDERS""#, r#""name": "OTHER""#)));
+    let empty = r#""state": {"last_seq": 0, "last_ts": "0001-01-01T00:00:00Z"}, "before": {"#;
+    assert!(!refilled((r#""state": {"#, empty)));
 }

@@ -198,22 +198,25 @@ fn add_streams(topology: &mut Topology, probed_pods: &ProbedPods<'_>) {
     }
 }
 
-/// Number of replicas that are up to date. Only the leader of a stream knows it.
+/// Number of replicas that are up to date.
 fn count_current_replicas(stream: &Stream, all: &[&Answer]) -> Option<usize> {
-    let is_same = |one: &&Stream| (&one.account, &one.name) == (&stream.account, &stream.name);
+    let (_, group) = on_leader(stream, all)?;
+    let current = group.replicas.iter().filter(|replica| replica.current);
+    Some(current.count() + 1)
+}
+
+/// A stream and its group as its leader reports them. Only that knows the state of the replicas.
+pub(super) fn on_leader<'a>(
+    stream: &Stream,
+    all: &[&'a Answer],
+) -> Option<(&'a Stream, &'a Group)> {
     all.iter().find_map(|answer| {
-        let of_leader = answer
+        let own = answer
             .streams
             .iter()
             .flatten()
-            .find(|one| is_same(one))?
-            .cluster
-            .as_ref()?;
-        let current = of_leader
-            .replicas
-            .iter()
-            .filter(|replica| replica.current)
-            .count();
-        (of_leader.leader() == Some(&answer.server.name)).then_some(current + 1)
+            .find(|one| one.is_same(stream))?;
+        let group = own.cluster.as_ref()?;
+        (group.leader() == Some(&answer.server.name)).then_some((own, group))
     })
 }

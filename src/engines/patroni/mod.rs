@@ -77,10 +77,7 @@ pub(super) const ENGINE: Engine = Engine {
     fixed_settings: postgres::ENGINE.fixed_settings,
     configurator: postgres::ENGINE.configurator,
     // Patroni finds its cluster by itself.
-    addition: AdditionMethod {
-        risk: None,
-        ..AdditionMethod::BY_TEMPLATE
-    },
+    addition: AdditionMethod::VERIFIED,
     peer_ports: &[5432, 8008],
     log_files: postgres::ENGINE.log_files,
     upgrades: super::upgrades::POSTGRES,

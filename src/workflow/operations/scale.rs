@@ -240,7 +240,7 @@ async fn plan_up(
     scale_up(&situation, &request, id, now).map_err(|mut refusal| {
         // Most engines need `--unverified`. It is named together with the other objections, so that
         // the user is not refused a second time.
-        if !settings.unverified && !engine.addition.is_verified && !engine.is_rebuild_verified() {
+        if !settings.unverified && !engine.addition.is_verified {
             refusal.objections.push(unverified_objection(engine));
         }
         runner.refusal_failure(&refusal)

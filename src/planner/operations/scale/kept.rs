@@ -5,12 +5,14 @@
 //! plans again. Without evidence the member gets new volumes, and the old ones stay. That needs a
 //! complete copy on the other members.
 
+use jiff::Timestamp;
+
 use super::objections::older_claim;
 use super::up::ScaleUp;
 use crate::analyze::facts::OrphanedClaim;
 use crate::engine_api::{Addition, HelperTask, OldVolume};
 use crate::model::{
-    ContainerName, Known, Member, Objection, ObjectionKind, PodName, Rule, Severity, Verdict,
+    Claim, ContainerName, Known, Member, Objection, ObjectionKind, PodName, Rule, Severity, Verdict,
 };
 use crate::phrase::{Text, list, text};
 use crate::plan::{
@@ -220,13 +222,20 @@ impl<'s> Orphans<'s> {
         })
     }
 
-    pub(super) fn references(&self) -> Vec<ObjectRef> {
+    fn objects(&self) -> impl Iterator<Item = &Claim> {
         let claims = self.situation.snapshot.claims.iter();
         claims
             .filter(|claim| claim.meta.namespace == *self.situation.namespace())
             .filter(|claim| self.claims.iter().any(|one| one.claim.name == claim.name()))
-            .map(|claim| ObjectRef::of(&claim.meta))
-            .collect()
+    }
+
+    pub(super) fn references(&self) -> Vec<ObjectRef> {
+        let claims = self.objects();
+        claims.map(|claim| ObjectRef::of(&claim.meta)).collect()
+    }
+
+    pub(super) fn created(&self) -> Option<Timestamp> {
+        self.objects().filter_map(|claim| claim.meta.created).max()
     }
 
     /// The phase that reads the old data. [`rejected_member`] recognises its failure.

@@ -90,6 +90,7 @@ pub fn scale_up(
     let mut inspections = Vec::new();
     for from in additions {
         let pod = set.pod_name(set.first_ordinal.saturating_add(from));
+        let orphans = Orphans::of(situation, &pod);
         let ask_engine = |reuses_volume| {
             let member = AdditionRequest {
                 container: situation.server_container().unwrap_or_default(),
@@ -98,6 +99,7 @@ pub fn scale_up(
                 added_before: from - set.replicas,
                 added_after: request.to - from - 1,
                 reuses_volume,
+                old_claims_created: orphans.created(),
                 servers: &servers,
                 launch_settings: &request.launch_settings,
             };
@@ -105,7 +107,6 @@ pub fn scale_up(
                 situation.with_answers(|answers| situation.engine.addition(answers, &member));
             (member, addition)
         };
-        let orphans = Orphans::of(situation, &pod);
         let (fate, mut found) = orphans.decide(request, || ask_engine(true).1);
         let (member, mut addition) = ask_engine(fate == Fate::Reused);
 
