@@ -7,7 +7,8 @@ use crate::failover::{freeze, thaw};
 use crate::migrate::migrate_member;
 use crate::restart::restart;
 use crate::support::{
-    BackgroundLoops, Namespace, Running, codes, eventually, proves, row, rows, short, workload,
+    BackgroundLoops, Namespace, Node, Running, codes, eventually, proves, row, rows, short,
+    workload,
 };
 
 const DOWN: [&str; 4] = ["scale-down", "mq", "--replicas", "2"];
@@ -119,8 +120,8 @@ pub(crate) fn rabbitmq_nodes_are_migrated_drained_and_added_again() {
     nodes_are_down(&namespace);
 }
 
-#[test]
-fn a_node_that_was_joined_by_hand_keeps_its_cluster_and_its_retained_messages() {
+/// Starts two nodes without peer discovery, and makes one join the other.
+fn joined_by_hand() -> Namespace {
     let namespace = Namespace::new("mq-by-hand");
     let manifest = workload("rabbitmq")
         .replace("cluster_formation.", "# cluster_formation.")
@@ -138,6 +139,59 @@ fn a_node_that_was_joined_by_hand_keeps_its_cluster_and_its_retained_messages() 
     let join = "rabbitmqctl stop_app && rabbitmqctl join_cluster rabbit@mq-0.mq && \
                 rabbitmqctl start_app";
     in_pod(&namespace, "mq-1", &["sh", "-c", join]);
+    namespace
+}
+
+#[test]
+fn a_rebuild_deletes_no_messages_without_saying_so() {
+    let namespace = joined_by_hand();
+    in_pod(&namespace, "mq-1", &["queue", "declare", "lone", "classic"]);
+    let node = Node::new(&namespace.field("pod/mq-1", "{.spec.nodeName}"));
+    let _dead = node.kill();
+    node.until_down();
+    let rebuild = "rebuild mq-1 --allow node-off";
+    eventually("a refusal that names the queue", || {
+        let refused = namespace.try_job(rebuild);
+        assert_eq!(refused.code, 4, "{refused:?}");
+        let is_named = refused.stderr.contains("only rabbit@mq-1.mq has lone");
+        is_named.then_some(()).ok_or(refused.stderr)
+    });
+
+    // A client reaches the new node while that is a cluster of its own.
+    let allowed = format!("{rebuild} --allow data-loss --yes");
+    let mut change = Running::begin(&namespace, &allowed.split(' ').collect::<Vec<_>>());
+    change.wait_for_output("and start mq-1: done");
+    change.signal("-STOP");
+    namespace.wait_for_ready_pods("mq", 2);
+    in_pod(
+        &namespace,
+        "mq-1",
+        &["queue", "declare", "orders", "quorum"],
+    );
+    put(&namespace, "mq-1", "orders", 0..3);
+    change.signal("-CONT");
+    let stopped = change.end();
+    assert!(
+        stopped.stderr.contains("has accepted messages"),
+        "{stopped:?}"
+    );
+    in_pod(&namespace, "mq-1", &["rabbitmqctl", "resume_listeners"]);
+    has(&namespace, "mq-1", 0..3);
+
+    in_pod(
+        &namespace,
+        "mq-1",
+        &["rabbitmqctl", "purge_queue", "orders"],
+    );
+    namespace.job("resume mq");
+    let report = namespace.report("mq", &[]);
+    assert_eq!(report["head"]["cluster"], "2 of 2 nodes running");
+    proves("a rebuild names a classic queue, and keeps what the new node has accepted alone");
+}
+
+#[test]
+fn a_node_that_was_joined_by_hand_keeps_its_cluster_and_its_retained_messages() {
+    let namespace = joined_by_hand();
     let has_both = || {
         let status = in_pod(&namespace, "mq-0", &["rabbitmqctl", "eval", "nodes()."]);
         assert!(status.contains("mq-1.mq"), "{status}");

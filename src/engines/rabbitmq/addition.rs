@@ -63,12 +63,12 @@ pub(super) fn addition(answers: &ProbeAnswers<'_>, request: &AdditionRequest<'_>
     }
 }
 
-fn has_even_replicas(queue: &Queue) -> bool {
+pub(super) fn has_even_replicas(queue: &Queue) -> bool {
     queue.nodes().len().is_multiple_of(2)
 }
 
 /// The name of the node of `new_pod`; `None` unless `node` is named after its `pod`.
-fn node_name(node: &str, pod: &str, new_pod: &str) -> Option<String> {
+pub(super) fn node_name(node: &str, pod: &str, new_pod: &str) -> Option<String> {
     let (name, host) = node.split_once('@')?;
     let domain = host.strip_prefix(pod)?;
     (domain.is_empty() || domain.starts_with('.')).then(|| format!("{name}@{new_pod}{domain}"))

@@ -40,6 +40,34 @@ delete_stale_coordinator() {
       case ra:members({Name, node()}) of {ok, Members, _} -> not lists:member(Id, Members); _ -> false end end,
     IsStale() andalso timer:sleep(3000) == ok andalso IsStale() andalso ra:force_delete_server(coordination, Id)."
 }
+join_cluster() {
+  attempt tool rabbitmqctl -q -n "$node" stop_app
+  attempt tool rabbitmqctl -q -n "$node" join_cluster "$1"
+  attempt tool rabbitmqctl -q -n "$node" start_app
+}
+# Joining deletes what a node has accepted as a cluster of its own. Queues update their counters every five seconds.
+require_no_messages() {
+  attempt tool rabbitmqctl -q -n "$node" suspend_listeners
+  attempt tool rabbitmqctl -q -n "$node" eval '[rabbit_networking:close_connection(Pid, "joining its cluster") || Pid <- rabbit_networking:local_connections()],
+    timer:sleep(6000),
+    {messages, lists:sum([N || V <- rabbit_vhost:list_names(), [{messages, N}] <- rabbit_amqqueue:info_all(V, [messages]), is_integer(N)])}.'
+  case $output in
+    *'{messages,0}'*) ;;
+    *) failed "$node has accepted messages as a cluster of its own: run rabbitmqctl resume_listeners there, and move them to the others" ;;
+  esac
+}
+# Makes an empty node join the cluster of the node $1, unless peer discovery has done that.
+admit() {
+  attempt tool rabbitmqctl -q -n "$node" eval "{rabbit_boot_state:get(), catch lists:member('$1', rabbit_nodes:all())}."
+  case $output in
+    *'{ready,true}'*) return ;;
+    *'{ready,false}'*) require_no_messages ;;
+    # An earlier attempt has stopped it.
+    *'{stopped,'*) ;;
+    *) again "$node is starting" ;;
+  esac
+  join_cluster "$1"
+}
 case $action in
 shrink)
   expect_no_output tool rabbitmq-queues -q shrink "$node" --errors-only
@@ -60,11 +88,8 @@ leave)
   attempt tool rabbitmqctl -q -n "$node" reset
   ;;
 join) attempt tool rabbitmqctl -q -n "$node" start_app ;;
-join-cluster)
-  attempt tool rabbitmqctl -q -n "$node" stop_app
-  attempt tool rabbitmqctl -q -n "$node" join_cluster "$1"
-  attempt tool rabbitmqctl -q -n "$node" start_app
-  ;;
+join-cluster) join_cluster "$1" ;;
+admit) admit "$1" ;;
 forget) forget ;;
 esac
 ok

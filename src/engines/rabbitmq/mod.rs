@@ -13,6 +13,7 @@ mod addition;
 mod answers;
 mod removal;
 mod repairs;
+mod replacement;
 #[cfg(test)]
 mod tests;
 mod topology;
@@ -20,8 +21,8 @@ mod topology;
 use crate::engine_api::condition::{WithId, judge};
 use crate::engine_api::fingerprint::Fingerprint;
 use crate::engine_api::{
-    AdditionMethod, Engine, FixedSettings, LeaderTransfer, Maintenance, RemovalMethod, Restart,
-    Resync,
+    AdditionMethod, Copies, Engine, FixedSettings, LeaderTransfer, Maintenance, RemovalMethod,
+    Restart, Resync,
 };
 
 /// How a workload is recognised as RabbitMQ.
@@ -63,9 +64,11 @@ pub(super) const ENGINE: Engine = Engine {
         "none is needed before a restart: a node that stops hands over its queues as fast by \
          itself",
     ),
-    resync: Resync::Never(
-        "the cluster does not accept a node with an empty volume: it still lists the old node",
-    ),
+    resync: Resync::Verified(replacement::rebuild),
+    copies: Copies {
+        can_refill: replacement::can_refill,
+        ..Copies::USUAL
+    },
     restart: Restart {
         maintenance: |answers, request| Maintenance::draining(removal::drain(answers, request)),
         ..Restart::PLAIN

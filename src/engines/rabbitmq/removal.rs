@@ -40,6 +40,9 @@ operations! {
     /// The node, and a member of the cluster that it joins.
     JOIN = "rabbitmq.join-cluster" (NodeName, NodeName)
         => |args| change_argv(SCRIPT, &["join-cluster", args[0], args[1]]);
+    /// The same for an empty node, which may have found the cluster by itself.
+    ADMIT = "rabbitmq.admit" (NodeName, NodeName)
+        => |args| change_argv(SCRIPT, &["admit", args[0], args[1]]);
 }
 
 /// Plans maintenance mode before a restart: clients reconnect to other nodes, and the leaders of
@@ -147,25 +150,13 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     let Some(admin) = request.admin(node) else {
         return Removal::refused(objections);
     };
-    let shrink = shrink(&admin, queues);
     if !cluster.is_running(node) {
         let undo = Undo::impossible(text!("{} is not running", request.name));
         let stale_volume_reason = Some(
             "a node that was removed while it was down does not start with its old data".to_owned(),
         );
-        // 4.3 shrinks no queue of a node that is down, so that node is forgotten first.
-        let before = vec![
-            request.when_safe(Step {
-                undo: undo.clone(),
-                when: When::Always,
-                ..forget(&admin)
-            }),
-            Step {
-                undo,
-                when: When::UnlessApplied,
-                ..shrink
-            },
-        ];
+        let [forget_first, shrink] = forget_down(&admin, queues, undo);
+        let before = vec![request.when_safe(forget_first), shrink];
         return Removal {
             objections,
             before,
@@ -177,7 +168,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     // Waiting would not remove the replica of a queue that is declared after the command.
     let shrink = Step {
         ensures: vec![Check::StillEmpty(Box::new(is_dispensable(&admin)))],
-        ..shrink
+        ..shrink(&admin, queues)
     };
     // A node that was reset starts a cluster of its own, unless it discovers the others.
     let (join, rejoin_risk) = if discover_peers(&probed_pods) {
@@ -203,6 +194,21 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         drains_data: true,
         ..Removal::default()
     }
+}
+
+/// Removes a node that is down. 4.3 shrinks no queue of such a node, so it is forgotten first.
+pub(super) fn forget_down(admin: &ClusterAdmin<'_>, queues: &[Queue], undo: Undo) -> [Step; 2] {
+    let forget = Step {
+        undo: undo.clone(),
+        when: When::Always,
+        ..forget(admin)
+    };
+    let shrink = Step {
+        undo,
+        when: When::UnlessApplied,
+        ..shrink(admin, queues)
+    };
+    [forget, shrink]
 }
 
 /// Returns an objection if queues would be lost or would have too few replicas; `queues` have only

@@ -1,7 +1,7 @@
 use super::ENGINE;
 use crate::engines::tests::{
-    blockers_of, findings_of, judge, pod, probe_result, probe_stdout, read, removal,
-    removal_refusals, role_names, scene, shown_states, why,
+    blockers_of, findings_of, judge, pod, probe_result, probe_stdout, read, rebuild, refusal_of,
+    removal, removal_refusals, role_names, scene, shown_states, why,
 };
 use crate::model::{Answer, Code, Known, Pod, ProbeOutput, Severity};
 use crate::plan::{Check, Effect, EngineCheck, Undo};
@@ -321,4 +321,23 @@ fn a_network_partition_is_critical() {
         "{:?}",
         topology.findings
     );
+}
+
+#[test]
+fn only_a_node_that_is_down_is_replaced_and_its_classic_queues_are_named() {
+    let replace = |outputs: &[ProbeOutput], member| rebuild(&ENGINE, &pods(), outputs, member, 3);
+    assert_eq!(
+        refusal_of(replace(&healthy(), "mq-2")),
+        "resync: mq-2 works, and would have to leave the cluster first"
+    );
+    let unnoticed = answers("cluster_status-healthy", "queues-healthy", 2);
+    assert_eq!(
+        refusal_of(replace(&unnoticed, "mq-2")),
+        "stillMember: the cluster reports rabbit@mq-2.mq as running"
+    );
+
+    let down = answers("cluster_status-one-down", "queues-one-down", 2);
+    let planned = replace(&down, "mq-2");
+    assert!(planned.is_final());
+    assert_eq!(refusal_of(planned), "allData: only rabbit@mq-2.mq has far");
 }
