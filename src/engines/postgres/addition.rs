@@ -289,7 +289,8 @@ fn clone_note(
     let mut notes = Vec::new();
     if example.primary_host.is_none() {
         notes.push(format!(
-            "{name} is cloned as the user in POSTGRES_REPLICATION_USER, or else as the superuser"
+            "{name} is cloned as the replication user, or as the superuser if no variable has that \
+             password"
         ));
     }
     if request.workload.claims_of(name).len() > 1 {

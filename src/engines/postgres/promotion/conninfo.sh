@@ -30,6 +30,10 @@ current=$(sql -c 'SHOW primary_conninfo')
 if [ -z "$current" ]; then
   name=$(env_or_file POSTGRES_REPLICATION_USER POSTGRESQL_REPLICATION_USER REPLICATION_USER)
   secret=$(env_or_file POSTGRES_REPLICATION_PASSWORD POSTGRESQL_REPLICATION_PASSWORD REPLICATION_PASSWORD)
+  # Many templates have the name only in a script.
+  if [ -z "$name" ] && [ -n "$secret" ]; then
+    name=$(sql -c 'SELECT min(rolname) FROM pg_roles WHERE rolreplication AND rolcanlogin AND NOT rolsuper HAVING count(*) = 1')
+  fi
   if [ -z "$name" ]; then name=$user secret=${PGPASSWORD-}; fi
   name=$(quote "$name")
   secret=$(quote "$secret")
