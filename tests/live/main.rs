@@ -31,6 +31,7 @@ mod kept_volumes;
 mod layouts;
 mod life;
 mod life_of_files;
+mod lost_node;
 mod lost_primary;
 mod migrate;
 mod migrate_after;

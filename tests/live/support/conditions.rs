@@ -149,7 +149,7 @@ const EXEMPTIONS: &[Exemption] = &[
         because: "its image is supplied from outside, and may need root",
     },
     Exemption {
-        tests: "cassandra etcd* ga ga-* mq* patroni",
+        tests: "cassandra etcd* ga ga-* lost-etcd lost-ga lost-mq lost-pat mq* patroni",
         from: &[Condition::Restricted],
         because: "its image starts as root, and was not tried with another user; this covers \
                   helper pods that run as root",
@@ -170,7 +170,7 @@ const EXEMPTIONS: &[Exemption] = &[
         because: "it tightens Pod Security after the members have started",
     },
     Exemption {
-        tests: "after grace interference placement-* plain shard shard-*",
+        tests: "after grace interference lost-shard placement-* plain shard shard-*",
         from: &[Condition::Quota],
         because: "its members alone have six PVCs",
     },
@@ -180,7 +180,7 @@ const EXEMPTIONS: &[Exemption] = &[
         because: "it retains the volumes of many runs, and may have sentinels",
     },
     Exemption {
-        tests: "db-fail db-random migrate-sweep redis-random",
+        tests: "db-fail db-random lost-db lost-nats migrate-sweep redis-random",
         from: &[Condition::Quota],
         because: "it retains the volumes of many runs",
     },

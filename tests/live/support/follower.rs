@@ -22,6 +22,9 @@ const MAX_COMMANDS_FOR_WRITES: usize = 3;
 /// The answers to the questions of a failover.
 const FAILOVER_ANSWERS: &str = "--accept-loss any --allow node-off";
 
+/// The answer to the question whether a node is off.
+const NODE_IS_OFF: &str = "--allow node-off";
+
 /// The words for a second primary whose data the first one has too.
 const NOTHING_OWN: &str = "has no transaction that";
 
@@ -179,7 +182,7 @@ impl Namespace {
     pub(crate) fn recover_despite(&self, set: &str, lasting: &[&str]) {
         let mut hinted = None;
         for _ in 0..MAX_RECOVERY_COMMANDS {
-            let next = || self.next_recovery_command(set, lasting);
+            let next = || self.next_recovery_command(set, lasting, PATIENCE);
             let Some(line) = hinted.take().or_else(next) else {
                 return;
             };
@@ -200,6 +203,35 @@ impl Namespace {
             }
         }
         panic!("a dead end: {}", self.screen(set));
+    }
+
+    /// After the loss of a node, types what `status` prints until all members are ready and no
+    /// problem is left. Each command must succeed at once. Returns the commands.
+    #[track_caller]
+    pub(crate) fn outlast_node(&self, set: &str) -> Vec<String> {
+        self.until(set, "a member that is down", |report| {
+            report["head"]["ready"] != report["head"]["replicas"]
+        });
+        let mut typed = Vec::new();
+        // A failover manager may act first.
+        let mut patience = PATIENCE;
+        while let Some(line) = self.next_recovery_command(set, &[], patience) {
+            patience = READING_TIME;
+            let screen = self.screen(set);
+            assert!(typed.len() < MAX_COMMANDS, "after {typed:#?}: {screen}");
+            let answers = if line.contains("--failover") {
+                FAILOVER_ANSWERS
+            } else {
+                NODE_IS_OFF
+            };
+            assert!(line.starts_with("kubectl stateful "), "{screen}");
+            let result = self.try_line(&format!("{line} {answers}"));
+            print_screen(&result.combined());
+            assert_eq!(result.code, 0, "{line}: {}", result.combined());
+            typed.push(line);
+        }
+        self.screen(set);
+        typed
     }
 
     /// Types what `status` prints, and what a command that fails prints, until there is a primary
@@ -280,7 +312,12 @@ impl Namespace {
 
     /// `None` once the database is healthy.
     #[track_caller]
-    fn next_recovery_command(&self, set: &str, lasting: &[&str]) -> Option<String> {
+    fn next_recovery_command(
+        &self,
+        set: &str,
+        lasting: &[&str],
+        patience: Duration,
+    ) -> Option<String> {
         let began = Instant::now();
         eventually("a healthy database, or a command", || {
             let mut report = self.try_report(set, &[])?;
@@ -296,7 +333,7 @@ impl Namespace {
             let is_of_run = problems(&report)
                 .any(|finding| OF_RUNS.iter().any(|code| finding["code"] == *code));
             match first_change(&report) {
-                Some(line) if is_of_run || began.elapsed() > PATIENCE => Ok(Some(line)),
+                Some(line) if is_of_run || began.elapsed() > patience => Ok(Some(line)),
                 Some(_) | None => Err(short(&report)),
             }
         })

@@ -1,0 +1,458 @@
+//! A node fails for good. With only the commands that the screens print, the database gets all its
+//! members back, and each write that it had acknowledged.
+//!
+//! A row names a workload, a StorageClass, the members on the node that fails, and what becomes of
+//! its Node.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use crate::support::{
+    CommandResult, Namespace, Node, edited, eventually, plain_set, proves, run, workload,
+};
+
+const LOCAL: &str = "local-path";
+const NETWORK: &str = "network";
+
+/// A cloud provider deletes the Node of a machine that is gone. Its pods then lose their addresses.
+#[derive(Clone, Copy, PartialEq)]
+enum NodeObject {
+    Stays,
+    IsDeleted,
+}
+
+macro_rules! rows {
+    ($($name:ident: $workload:expr, $class:expr, $lost:expr, $node:ident;)*) => {$(
+        #[test]
+        fn $name() {
+            loses_a_node(&$workload, $class, &$lost, NodeObject::$node);
+        }
+    )*};
+}
+
+rows! {
+    redis_cluster_loses_a_master_and_a_replica_on_local_volumes: REDIS_CLUSTER, LOCAL, [0, 3], Stays;
+    redis_cluster_loses_two_masters_on_local_volumes: REDIS_CLUSTER, LOCAL, [0, 1], Stays;
+    redis_cluster_loses_two_masters_on_network_volumes: REDIS_CLUSTER, NETWORK, [0, 1], Stays;
+    redis_cluster_loses_two_masters_and_their_pods: REDIS_CLUSTER, LOCAL, [0, 1], IsDeleted;
+    nats_loses_one_of_three_on_a_local_volume: NATS, LOCAL, [0], Stays;
+    nats_loses_one_of_three_on_a_network_volume: NATS, NETWORK, [0], Stays;
+    nats_loses_two_of_five_on_local_volumes: NATS_OF_FIVE, LOCAL, [0, 1], Stays;
+    rabbitmq_loses_one_of_three_on_a_local_volume: RABBITMQ, LOCAL, [0], Stays;
+    rabbitmq_without_discovery_loses_one_of_three: RABBITMQ_JOINED_BY_HAND, LOCAL, [0], Stays;
+    redis_loses_its_master_on_a_local_volume: REDIS, LOCAL, [0], Stays;
+    redis_loses_both_replicas_on_network_volumes: REDIS, NETWORK, [1, 2], Stays;
+    sentinels_lose_the_master_on_a_local_volume: SENTINELS, LOCAL, [0], Stays;
+    postgres_loses_its_primary_on_a_network_volume: POSTGRES, NETWORK, [0], Stays;
+    postgres_loses_both_standbys_on_local_volumes: POSTGRES, LOCAL, [1, 2], Stays;
+    mariadb_loses_its_primary_on_a_local_volume: MARIADB, LOCAL, [0], Stays;
+    mysql_loses_its_primary_on_a_network_volume: MYSQL, NETWORK, [0], Stays;
+    galera_loses_its_first_member_on_a_local_volume: GALERA, LOCAL, [0], Stays;
+    patroni_loses_its_leader_on_a_local_volume: PATRONI, LOCAL, [0], Stays;
+    etcd_loses_one_of_three_on_a_local_volume: ETCD, LOCAL, [0], Stays;
+    etcd_loses_two_of_three_on_network_volumes: ETCD, NETWORK, [0, 1], Stays;
+    files_lose_their_node_on_network_volumes: FILES, NETWORK, [0, 1], Stays;
+}
+
+/// An installation with its own client. Each command runs in a member.
+struct Workload {
+    manifest: fn() -> String,
+    set: &'static str,
+    members: u32,
+    /// Runs in the first member, once all servers run.
+    setup: &'static [&'static str],
+    /// Writes the number `{}`, and succeeds if that was acknowledged.
+    write: &'static [&'static str],
+    /// Prints the numbers that this member has.
+    read: &'static [&'static str],
+    /// The members that have each number.
+    copies: usize,
+}
+
+const REDIS_CLUSTER: Workload = Workload {
+    // As in Bitnami's chart, a node is ready only once it is in a cluster that works.
+    manifest: || {
+        let probe = "exec: {command: [sh, -c, 'test -e /tmp/joined || { valkey-cli CLUSTER INFO | \
+                     grep -q state:ok && touch /tmp/joined; }']}";
+        edited(
+            &workload("redis-cluster"),
+            &[("tcpSocket: {port: redis}", probe)],
+        )
+    },
+    set: "shard",
+    members: 6,
+    setup: &["sh", "/scripts/create.sh"],
+    write: &["sh", "-c", "valkey-cli -c SET {} kept | grep OK"],
+    read: &["valkey-cli", "--scan"],
+    copies: 2,
+};
+
+/// Defines `request SUBJECT TEXT`, which prints the response. Parallel requests differ in `$at`.
+macro_rules! with_nats_client {
+    ($script:literal) => {
+        &[
+            "sh",
+            "-c",
+            concat!(
+                r#"request() {
+                  { printf 'CONNECT { }\r\nSUB %s 1\r\nPUB %s %s %s\r\n%s\r\n' \
+                    "answer$at" "$1" "answer$at" "${#2}" "$2"; sleep 0.5; } | nc 127.0.0.1 4222 | grep -m 1 '^{'
+                }
+                "#,
+                $script
+            ),
+        ]
+    };
+}
+
+const NATS: Workload = Workload {
+    // As in the official chart, a server has started only once it has caught up.
+    manifest: || {
+        let probe = "startupProbe:\n          httpGet: {port: monitor, path: \"/healthz";
+        let lenient = format!("{probe}?js-server-only=true");
+        edited(&workload("nats"), &[(&lenient, probe)])
+    },
+    set: "nats",
+    members: 3,
+    setup: with_nats_client!(
+        r#"request '$JS.API.STREAM.CREATE.W' '{"name":"W","subjects":["w.*"],"num_replicas":3}' |
+          grep '"leader"'"#
+    ),
+    write: with_nats_client!(r#"request w.{} kept | grep '"seq":[1-9]'"#),
+    // Any server answers for the stream, so the number of messages is that of the local replica.
+    read: with_nats_client!(
+        r#"own=$(wget -qO- 127.0.0.1:8222/jsz | grep -m 1 '"messages"' | tr -dc 0-9)
+        for at in $(seq "$own"); do
+          request '$JS.API.STREAM.MSG.GET.W' '{"seq":'$at'}' >/tmp/message.$at &
+        done
+        wait
+        for at in $(seq "$own"); do sed 's/.*"subject":"w.\([0-9]*\)".*/\1/' /tmp/message.$at; done"#
+    ),
+    copies: 3,
+};
+
+const NATS_OF_FIVE: Workload = Workload {
+    members: 5,
+    setup: with_nats_client!(
+        r#"request '$JS.API.STREAM.CREATE.W' '{"name":"W","subjects":["w.*"],"num_replicas":5}' |
+          grep '"leader"'"#
+    ),
+    copies: 5,
+    ..NATS
+};
+
+const RABBITMQ: Workload = Workload {
+    manifest: || workload("rabbitmq"),
+    set: "mq",
+    members: 3,
+    setup: &[
+        "sh",
+        "-ec",
+        r"for other in 1 2; do
+          node=rabbit@mq-$other.mq
+          rabbitmqctl -n $node await_startup
+          rabbitmqctl eval 'rabbit_nodes:list_running().' | grep $node ||
+            for order in stop_app 'join_cluster rabbit@mq-0.mq' start_app; do
+              rabbitmqctl -n $node $order
+            done
+        done
+        queue declare orders quorum
+        queue declare log stream",
+    ],
+    write: &["sh", "-c", "queue put orders {} && queue put log {}"],
+    // Any node answers for a queue, so this one must have its replicas online.
+    read: &[
+        "sh",
+        "-c",
+        "[ $(rabbitmqctl -q list_queues online | grep -c $HOSTNAME) = 2 ] && queue read orders",
+    ],
+    copies: 3,
+};
+
+/// An empty node starts a cluster of its own, as the first ordinal does with the peer discovery for
+/// Kubernetes since 4.1.
+const RABBITMQ_JOINED_BY_HAND: Workload = Workload {
+    manifest: || {
+        let changes = [("cluster_formation.", "# cluster_formation.")];
+        edited(&workload("rabbitmq"), &changes)
+    },
+    ..RABBITMQ
+};
+
+const REDIS: Workload = Workload {
+    // A replica notices a silent master only after this time.
+    manifest: || {
+        let timeouts = "'appendonly yes' 'repl-timeout 8' 'repl-ping-replica-period 1'";
+        edited(&workload("redis"), &[("'appendonly yes'", timeouts)])
+    },
+    set: "redis",
+    members: 3,
+    setup: &["true"],
+    write: &[
+        "sh",
+        "-c",
+        "REDISCLI_AUTH=$REDIS_PASSWORD redis-cli -h redis-rw SET {} kept | grep OK",
+    ],
+    read: &["sh", "-c", "REDISCLI_AUTH=$REDIS_PASSWORD redis-cli --scan"],
+    copies: 3,
+};
+
+const SENTINELS: Workload = Workload {
+    manifest: || workload("redis-sentinel"),
+    set: "node",
+    // The sentinels need each other and the replicas for a failover.
+    setup: &[
+        "sh",
+        "-c",
+        "for at in 0 1 2; do
+          redis-cli -h node-$at.node -p 26379 INFO sentinel | grep slaves=2,sentinels=3 || exit
+        done",
+    ],
+    write: &[
+        "sh",
+        "-c",
+        "export REDISCLI_AUTH=$REDIS_PASSWORD
+        redis-cli -h $(sh /scripts/master.sh) SET {} kept | grep OK",
+    ],
+    ..REDIS
+};
+
+/// Runs a statement on this host.
+macro_rules! psql {
+    ($host:literal, $statement:literal) => {
+        &[
+            "env",
+            "PGPASSWORD=not-a-secret",
+            "psql",
+            "-U",
+            "postgres",
+            "-h",
+            $host,
+            "-XAtqc",
+            $statement,
+        ]
+    };
+}
+
+const POSTGRES: Workload = Workload {
+    manifest: || workload("postgres"),
+    set: "db",
+    members: 3,
+    setup: psql!("db-rw", "CREATE TABLE written (n bigint)"),
+    write: psql!("db-rw", "INSERT INTO written VALUES ({})"),
+    read: psql!("127.0.0.1", "SELECT n FROM written"),
+    copies: 3,
+};
+
+const PATRONI: Workload = Workload {
+    manifest: || workload("patroni"),
+    set: "pat",
+    setup: psql!("pat", "CREATE TABLE written (n bigint)"),
+    write: psql!("pat", "INSERT INTO written VALUES ({})"),
+    ..POSTGRES
+};
+
+/// Runs statements on this host.
+macro_rules! mysql {
+    ($host:literal, $statements:literal) => {
+        &[
+            "env",
+            "MYSQL_PWD=not-a-secret",
+            "mysql",
+            "-uroot",
+            "-h",
+            $host,
+            "-BNe",
+            $statements,
+        ]
+    };
+}
+
+const MARIADB: Workload = Workload {
+    manifest: || workload("mariadb"),
+    set: "maria",
+    members: 3,
+    setup: mysql!(
+        "maria-rw",
+        "CREATE DATABASE shop; CREATE TABLE shop.written (n BIGINT)"
+    ),
+    write: mysql!("maria-rw", "INSERT INTO shop.written VALUES ({})"),
+    read: mysql!("127.0.0.1", "SELECT n FROM shop.written"),
+    copies: 3,
+};
+
+const MYSQL: Workload = Workload {
+    manifest: || workload("mysql"),
+    set: "my",
+    setup: mysql!(
+        "my-rw",
+        "CREATE DATABASE shop; CREATE TABLE shop.written (n BIGINT)"
+    ),
+    write: mysql!("my-rw", "INSERT INTO shop.written VALUES ({})"),
+    ..MARIADB
+};
+
+const GALERA: Workload = Workload {
+    manifest: || workload("mariadb-galera"),
+    set: "ga",
+    setup: mysql!(
+        "127.0.0.1",
+        "CREATE DATABASE shop; CREATE TABLE shop.written (n BIGINT PRIMARY KEY)"
+    ),
+    write: mysql!("127.0.0.1", "REPLACE INTO shop.written VALUES ({})"),
+    ..MARIADB
+};
+
+const ETCD: Workload = Workload {
+    manifest: || workload("etcd"),
+    set: "etcd",
+    members: 3,
+    setup: &["etcdctl", "endpoint", "health"],
+    write: &["etcdctl", "put", "written/{}", "{}"],
+    read: &[
+        "etcdctl",
+        "get",
+        "--prefix",
+        "written/",
+        "--consistency=s",
+        "--print-value-only",
+    ],
+    copies: 3,
+};
+
+/// No engine, and no other copy.
+const FILES: Workload = Workload {
+    manifest: || {
+        let set = plain_set("files", 3, "");
+        let class = "storageClassName: local-path\n        accessModes";
+        edited(&set, &[("accessModes", class)])
+    },
+    set: "files",
+    members: 3,
+    setup: &["true"],
+    write: &["sh", "-c", "echo {} >>/data/written && sync"],
+    read: &["sh", "-c", "touch /data/written && cat /data/written"],
+    copies: 1,
+};
+
+fn loses_a_node(workload: &Workload, class: &str, lost: &[u32], object: NodeObject) {
+    let namespace = Namespace::new(&format!("lost-{}", workload.set));
+    let nodes = ["node-1", "node-2", "node-3"].map(Node::new);
+    workload.install(&namespace, class, &nodes, lost);
+    workload.write(&namespace, 0..12);
+    // Replication is asynchronous, and only a write that has reached another node can survive.
+    workload.until_all_have(&namespace, 0..12);
+
+    let [node, ..] = &nodes;
+    let _in_service = node.in_service_at_end();
+    let _dead = node.kill();
+    node.until_down();
+    node.backdate_heartbeat();
+    if object == NodeObject::IsDeleted {
+        run("kubectl", &["delete", "node", &node.name]).ok();
+        for ordinal in lost {
+            namespace.until_unscheduled(&workload.pod(*ordinal));
+        }
+    }
+    let typed = namespace.outlast_node(workload.set);
+
+    workload.write(&namespace, 12..24);
+    workload.until_all_have(&namespace, 0..24);
+    proves(format!("all members and writes after {typed:#?}"));
+}
+
+impl Workload {
+    fn pod(&self, ordinal: u32) -> String {
+        format!("{}-{ordinal}", self.set)
+    }
+
+    /// Starts the `lost` members on the first node, and the others on the other nodes in turn.
+    fn install(&self, namespace: &Namespace, class: &str, nodes: &[Node; 3], lost: &[u32]) {
+        let class = format!("storageClassName: {class}");
+        let manifest = edited(
+            &(self.manifest)(),
+            &[("storageClassName: local-path", &class)],
+        );
+        namespace.apply(
+            &manifest
+                .replace("replicas: 3", "replicas: 0")
+                .replace("replicas: 6", "replicas: 0"),
+        );
+
+        let mut survivors = nodes[1..].iter().cycle();
+        for ordinal in 0..self.members {
+            let target = if lost.contains(&ordinal) {
+                &nodes[0]
+            } else {
+                survivors.next().expect("a node")
+            };
+            let others = nodes.iter().filter(|node| node.name != target.name);
+            let _cordoned: Vec<_> = others.map(Node::cordon).collect();
+            let replicas = format!(r#"{{"spec":{{"replicas":{}}}}}"#, ordinal + 1);
+            namespace.patch(&format!("statefulset/{}", self.set), &replicas);
+            let pod = format!("pod/{}", self.pod(ordinal));
+            namespace.until_field(&pod, "{.spec.nodeName}", &target.name);
+        }
+
+        for ordinal in 0..self.members {
+            let pod = format!("pod/{}", self.pod(ordinal));
+            namespace.until_field(&pod, "{.status.phase}", "Running");
+        }
+        self.until_success(namespace, self.setup);
+        namespace.wait_for_ready_pods(self.set, self.members);
+    }
+
+    fn exec(&self, namespace: &Namespace, ordinal: u32, command: &[&str]) -> CommandResult {
+        let pod = self.pod(ordinal);
+        let server = namespace.field(&format!("pod/{pod}"), "{.spec.containers[0].name}");
+        namespace.exec_in(&pod, &server, command)
+    }
+
+    /// A client repeats what was not acknowledged, as while a server starts.
+    fn until_success(&self, namespace: &Namespace, command: &[&str]) {
+        eventually(&command.join(" "), || {
+            let result = self.exec(namespace, 0, command);
+            if result.code == 0 {
+                Ok(())
+            } else {
+                Err(result.combined())
+            }
+        });
+    }
+
+    fn write(&self, namespace: &Namespace, numbers: Range<u32>) {
+        for number in numbers {
+            let words = self.write.iter();
+            let command: Vec<String> = words
+                .map(|word| word.replace("{}", &number.to_string()))
+                .collect();
+            let command: Vec<&str> = command.iter().map(String::as_str).collect();
+            self.until_success(namespace, &command);
+        }
+    }
+
+    /// Waits until exactly these numbers have all their copies.
+    fn until_all_have(&self, namespace: &Namespace, numbers: Range<u32>) {
+        let expected: BTreeMap<u32, usize> = numbers.map(|number| (number, self.copies)).collect();
+        eventually("each write on all its members", || {
+            let mut copies = BTreeMap::new();
+            for ordinal in 0..self.members {
+                let read = self.exec(namespace, ordinal, self.read);
+                if read.code != 0 {
+                    return Err(format!("{}: {}", self.pod(ordinal), read.combined()));
+                }
+                // A write that was repeated may be there twice.
+                let words = read.stdout.split_whitespace();
+                let own: BTreeSet<u32> = words.filter_map(|word| word.parse().ok()).collect();
+                for number in own {
+                    *copies.entry(number).or_default() += 1;
+                }
+            }
+            if copies == expected {
+                Ok(())
+            } else {
+                Err(format!("the copies of each number: {copies:?}"))
+            }
+        });
+    }
+}
