@@ -31,7 +31,7 @@ macro_rules! rows {
 }
 
 rows! {
-    redis_cluster_loses_a_master_and_a_replica_on_local_volumes: REDIS_CLUSTER, LOCAL, [0, 3], Stays;
+    redis_cluster_loses_a_master_and_a_replica: REDIS_CLUSTER, LOCAL, [0, 3], Stays;
     redis_cluster_loses_two_masters_on_local_volumes: REDIS_CLUSTER, LOCAL, [0, 1], Stays;
     redis_cluster_loses_two_masters_on_network_volumes: REDIS_CLUSTER, NETWORK, [0, 1], Stays;
     redis_cluster_loses_two_masters_and_their_pods: REDIS_CLUSTER, LOCAL, [0, 1], IsDeleted;
@@ -87,7 +87,7 @@ const REDIS_CLUSTER: Workload = Workload {
     copies: 2,
 };
 
-/// Defines `request SUBJECT TEXT`, which prints the response. Parallel requests differ in `$at`.
+/// Defines `request SUBJECT TEXT`, which prints the response. Parallel ones differ in `$at`.
 macro_rules! with_nats_client {
     ($script:literal) => {
         &[
@@ -96,7 +96,8 @@ macro_rules! with_nats_client {
             concat!(
                 r#"request() {
                   { printf 'CONNECT { }\r\nSUB %s 1\r\nPUB %s %s %s\r\n%s\r\n' \
-                    "answer$at" "$1" "answer$at" "${#2}" "$2"; sleep 0.5; } | nc 127.0.0.1 4222 | grep -m 1 '^{'
+                    "answer$at" "$1" "answer$at" "${#2}" "$2"; sleep 0.5; } |
+                    nc 127.0.0.1 4222 | grep -m 1 '^{'
                 }
                 "#,
                 $script
@@ -126,7 +127,9 @@ const NATS: Workload = Workload {
           request '$JS.API.STREAM.MSG.GET.W' '{"seq":'$at'}' >/tmp/message.$at &
         done
         wait
-        for at in $(seq "$own"); do sed 's/.*"subject":"w.\([0-9]*\)".*/\1/' /tmp/message.$at; done"#
+        for at in $(seq "$own"); do
+          sed 's/.*"subject":"w.\([0-9]*\)".*/\1/' /tmp/message.$at
+        done"#
     ),
     copies: 3,
 };

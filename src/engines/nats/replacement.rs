@@ -8,8 +8,8 @@
 use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 
-use super::server::{Answer, Stream};
-use super::topology::{ProbedPods, on_leader, read_pods, voting_group};
+use super::server::{Answer, Group, Stream};
+use super::topology::{ProbedPod, ProbedPods, on_leader, read_pods, voting_group};
 use crate::engine_api::answer::identifier;
 use crate::engine_api::condition::Condition;
 use crate::engine_api::removal::{no_resync, none_remaining};
@@ -45,7 +45,7 @@ pub(super) fn can_refill(answers: &ProbeAnswers<'_>, name: &PodName) -> Option<V
 
 fn others<'p>(probed_pods: &'p ProbedPods<'_>, name: &str) -> Vec<&'p Answer> {
     let others = probed_pods.except(name);
-    others.filter_map(|probed| probed.server()).collect()
+    others.filter_map(ProbedPod::server).collect()
 }
 
 fn streams_of<'a>(servers: &[&'a Answer]) -> Vec<&'a Stream> {
@@ -196,7 +196,7 @@ impl Condition for Streams {
         let probed_pods = read_pods(answers.pods, answers.outputs);
         probed_pods.judge(pod, |probed, own| {
             let is_listed = voting_group(&probed_pods).member_of(probed.pod).is_some();
-            if !is_listed || own.group().and_then(|meta| meta.leader()).is_none() {
+            if !is_listed || own.group().and_then(Group::leader).is_none() {
                 return Verdict::not_yet(format!("{pod} is not in the meta group yet"));
             }
             let others = others(&probed_pods, pod);

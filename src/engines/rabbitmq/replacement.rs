@@ -10,7 +10,7 @@ use crate::engine_api::answer::identifier;
 use crate::engine_api::removal::{ClusterAdmin, no_resync};
 use crate::engine_api::{ProbeAnswers, Rebuild, RebuildRequest};
 use crate::model::{Objection, PodName, Rule, Verdict};
-use crate::phrase::few;
+use crate::phrase::{command, few};
 use crate::plan::{Step, Undo};
 
 /// A node that is down, as another one reports it.
@@ -57,14 +57,14 @@ impl<'a> LostNode<'a> {
             return Some(Rule::CopyKept.transient("the cluster has a network partition"));
         }
         let mut others = cluster.nodes().filter(|node| **node != self.name);
-        let down = identifier(others.find(|node| !cluster.is_running(node))?);
+        let down = others.find(|node| !cluster.is_running(node))?;
+        let forget = command("rabbitmqctl forget_cluster_node {}", &[down]);
         Some(
             Rule::MemberDown
-                .transient(format!("{down} is not running either"))
+                .transient(format!("{} is not running either", identifier(down)))
                 .requirement("all other nodes must run while one joins")
                 .fix(format!(
-                    "bring it back; if it is lost, and no queue needs it, run `rabbitmqctl \
-                     forget_cluster_node {down}`"
+                    "bring it back; if it is lost, and no queue needs it, run `{forget}`"
                 )),
         )
     }

@@ -3,9 +3,10 @@
 //! <https://redis.io/docs/latest/commands/cluster-forget/>
 
 use super::cluster::{ClusterNode, ClusterView, slots};
+use super::nodes::SLOTS;
 use super::operations::REPLACE_NODE;
 use super::removal::replicating_check;
-use super::topology::{ProbedPods, is_cluster, read_pods};
+use super::topology::{ProbedPod, ProbedPods, is_cluster, read_pods};
 use crate::engine_api::removal::no_resync;
 use crate::engine_api::{MemberServer, ProbeAnswers, Rebuild, RebuildRequest};
 use crate::model::{Objection, PodName, Rule, Verdict};
@@ -23,10 +24,13 @@ pub(super) fn can_refill(answers: &ProbeAnswers<'_>, name: &PodName) -> Option<V
 fn check_slots(probed_pods: &ProbedPods<'_>, name: &PodName) -> Option<Objection> {
     let view = ClusterView::of(probed_pods);
     let own = probed_pods.named(name.as_str());
-    if view.serving_masters().next().is_none() {
-        return Some(Rule::CopyKept.unknown("no node of a cluster with slots responds"));
+    // A master whose address another node has got is not listed.
+    let listed: u32 = view.serving_masters().map(|master| master.node.slots).sum();
+    if listed < SLOTS {
+        let reason = format!("no master is known for {}", slots(SLOTS - listed));
+        return Some(Rule::CopyKept.unknown(reason));
     }
-    if let Some(nodes) = own.and_then(|own| own.nodes())
+    if let Some(nodes) = own.and_then(ProbedPod::nodes)
         && (nodes.myself.slots > 0 || nodes.myself.open_slots > 0)
     {
         let reason = format!("{name} is the master of {}", slots(nodes.myself.slots));
@@ -44,7 +48,7 @@ fn check_slots(probed_pods: &ProbedPods<'_>, name: &PodName) -> Option<Objection
         return Some(Rule::CopyKept.permanent(reason).fix(fix));
     }
     let objection = Rule::CopyKept.transient(reason);
-    let Some(pod) = probed_pods.iter().next().map(|probed| probed.pod) else {
+    let Some(pod) = probed_pods.first().map(|probed| probed.pod) else {
         return Some(objection);
     };
     let Some(set) = pod.meta.controller() else {
@@ -108,7 +112,7 @@ fn choose_master<'r>(
     let mut masters = Vec::new();
     for master in view.serving_masters() {
         let id = &master.node.id;
-        let pod = view.probed_pod(master).map(|probed| probed.name());
+        let pod = view.probed_pod(master).map(ProbedPod::name);
         let mut servers = request.servers.iter();
         let Some(server) = servers.find(|server| Some(server.pod.name.as_str()) == pod) else {
             continue;

@@ -32,8 +32,9 @@ operations! {
     REMOVE_NODE = "redis.remove-node" (Word)
         => |args| server(&[OWN_NODES, FORGET, include_str!("remove-node.sh")].concat(), args);
     /// The pod of the new node, and the IDs of the nodes that it replaces.
-    REPLACE_NODE = "redis.replace-node" (Name) [Word]
-        => |args| server(&[OWN_NODES, FORGET, MEET, include_str!("replace-node.sh")].concat(), args);
+    REPLACE_NODE = "redis.replace-node" (Name) [Word] => |args| {
+        server(&[OWN_NODES, FORGET, MEET, include_str!("replace-node.sh")].concat(), args)
+    };
     /// The node ID of the master, and those of the masters that get its slots.
     SPREAD_SLOTS = "redis.spread-slots" (Word, Word) [Word]
         => |args| server(&[SLOTS, include_str!("spread-slots.sh")].concat(), args);
