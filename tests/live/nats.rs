@@ -202,12 +202,15 @@ fn the_removed_server_rejoins(namespace: &Namespace) {
 }
 
 #[test]
-fn a_server_is_added_without_an_override_also_after_its_removal() {
+fn a_server_is_rebuilt_and_added_without_an_override() {
     let namespace = Namespace::new("nats");
     namespace.start(&workload("nats"), "nats", 3);
     namespace.until("nats", "three servers", |report| are_safe(report, 3));
     set(&namespace, "CREATE", "ORDERS", r#""num_replicas":3"#);
     write(&namespace, "ORDERS");
+    namespace.job("rebuild nats-1");
+    let own = namespace.exec("nats-1", &["wget", "-qO-", "127.0.0.1:8222/jsz"]);
+    assert!(own.stdout.contains(r#""messages": 3,"#), "{own:?}");
     namespace.job("scale-up nats --replicas 4");
     namespace.until("nats", "four servers", |report| are_safe(report, 4));
 

@@ -7,7 +7,7 @@ use crate::failover::{freeze, thaw};
 use crate::migrate::migrate_member;
 use crate::restart::restart;
 use crate::support::{
-    BackgroundLoops, Namespace, Node, Running, codes, eventually, proves, row, rows, short,
+    BackgroundLoops, Namespace, Node, READY, Running, codes, eventually, proves, row, rows, short,
     workload,
 };
 
@@ -187,6 +187,13 @@ fn a_rebuild_deletes_no_messages_without_saying_so() {
     let report = namespace.report("mq", &[]);
     assert_eq!(report["head"]["cluster"], "2 of 2 nodes running");
     proves("a rebuild names a classic queue, and keeps what the new node has accepted alone");
+
+    in_pod(&namespace, "mq-1", &["rabbitmqctl", "stop_app"]);
+    namespace.until_field("pod/mq-1", READY, "False");
+    namespace.job("rebuild mq-1");
+    let report = namespace.report("mq", &[]);
+    assert_eq!(report["head"]["cluster"], "2 of 2 nodes running");
+    proves("a node that is down on a working machine is rebuilt too");
 }
 
 #[test]

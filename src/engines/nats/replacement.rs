@@ -170,7 +170,12 @@ fn check_only_replicas(probed_pods: &ProbedPods<'_>, name: &PodName) -> Option<O
     } else {
         "bring the server back, or restore these streams from a backup afterwards"
     };
-    Some(Rule::AllData.permanent(reason).fix(fix))
+    Some(
+        Rule::NoDrain
+            .permanent(reason)
+            .requirement(Rule::CopyKept.text())
+            .fix(fix),
+    )
 }
 
 fn unlisted(account: &str, name: &PodName) -> Objection {
@@ -178,10 +183,13 @@ fn unlisted(account: &str, name: &PodName) -> Objection {
         "the meta leader has not listed the streams of account {}, so one may exist only on {name}",
         identifier(account)
     );
-    Rule::AllData.unknown(reason).fix(
-        "it is asked once a server has been down for 10 s, with a password or token from its \
+    Rule::NoDrain
+        .unknown(reason)
+        .requirement(Rule::CopyKept.text())
+        .fix(
+            "it is asked once a server has been down for 10 s, with a password or token from its \
          configuration; without one, look for missing streams in `nats stream report`",
-    )
+        )
 }
 
 /// The check of a replacement.

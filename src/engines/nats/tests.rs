@@ -279,7 +279,7 @@ fn a_server_is_replaced_only_if_the_others_have_its_streams() {
     assert_eq!(refusal(&answers(&ALL), "nats-1"), "");
     assert_eq!(
         refusal(&answers(&ALL), "nats-0"),
-        "allData: no other server that responds has a replica of CART3"
+        "noDrain: no other server that responds has a replica of CART3"
     );
     let lagging = replace_in_outputs(&answers(&ALL), r#""current": true"#, r#""current": false"#);
     assert_eq!(
@@ -303,7 +303,7 @@ fn only_the_meta_leader_knows_the_streams_of_a_server_that_is_down() {
     assert_eq!(refusal(r#"{"total":1,"streams":["ORDERS"]}"#), "");
     assert_eq!(
         refusal(r#"{"total":2,"streams":["LONE","ORDERS"]}"#),
-        "allData: no other server that responds has a replica of LONE"
+        "noDrain: no other server that responds has a replica of LONE"
     );
     for unusable in [
         r#"{"total":2000,"streams":["ORDERS"]}"#,

@@ -96,7 +96,12 @@ impl<'a> LostNode<'a> {
         }
         let reason = format!("only {} has {}", identifier(&self.name), few(&names));
         let fix = "bring the node back: a classic queue has no other replica";
-        Some(Rule::AllData.permanent(reason).fix(fix))
+        Some(
+            Rule::NoDrain
+                .permanent(reason)
+                .requirement(Rule::CopyKept.text())
+                .fix(fix),
+        )
     }
 
     /// The names of the chosen queues that do not work without this node.

@@ -339,5 +339,5 @@ fn only_a_node_that_is_down_is_replaced_and_its_classic_queues_are_named() {
     let down = answers("cluster_status-one-down", "queues-one-down", 2);
     let planned = replace(&down, "mq-2");
     assert!(planned.is_final());
-    assert_eq!(refusal_of(planned), "allData: only rabbit@mq-2.mq has far");
+    assert_eq!(refusal_of(planned), "noDrain: only rabbit@mq-2.mq has far");
 }
