@@ -55,6 +55,7 @@ pub(super) fn promotion(failover: &Failover<'_>) -> Promotion<FailoverDetails> {
              only on {from}"
         ),
     ];
+    notes.extend(unidentified_note(failover, &view));
     notes.extend(other_masters_note(failover, &view));
 
     Promotion {
@@ -160,6 +161,19 @@ fn check_takeover(view: &ClusterView<'_>) -> Option<Objection> {
             .requirement("a replica takes over without a vote only if the other masters are down")
             .fix("check the network between the nodes, also on the port of the cluster bus"),
     )
+}
+
+/// The note on a failed master that is known only by its former address.
+fn unidentified_note(failover: &Failover<'_>, view: &ClusterView<'_>) -> Option<Text> {
+    let id = candidate_pod(failover)?.node()?.master.as_deref()?;
+    let master = view.nodes.get(id).filter(|master| master.pod.is_none())?;
+    let note = text!(
+        "no pod has the address of the failed master, {}: {} stands for it, but it may be another \
+         member that is down",
+        view.display_name(master),
+        failover.failed_primary.pod
+    );
+    Some(note.essential())
 }
 
 /// The note on the failed masters of other shards.
