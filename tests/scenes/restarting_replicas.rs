@@ -5,16 +5,15 @@ use serde_json::json;
 
 use crate::exec::{fails, prints};
 use crate::postgres::{on_three_nodes, postgres};
-use crate::promotions::postgres_answer;
+use crate::promotions::{postgres_answer, set_not_ready};
 use crate::recorded;
 use crate::scene::Scene;
 
 const FAILOVER: [&str; 4] = ["promote", "db", "--failover", "--dry-run"];
 
-/// The primary never responds, and db-2 only from its `answering`th query on.
-fn with_restarting_replica(exit_code: i32, answering: usize) -> Scene {
-    let scene = postgres();
-    let mut pod = scene.object("pods/db-2");
+/// Gives the server of a pod a liveness probe, and an earlier end.
+fn set_restarted(scene: &Scene, name: &str, exit_code: i32) {
+    let mut pod = scene.object(name);
     let server = &mut pod["spec"]["containers"][0];
     server["livenessProbe"] = json!({"exec": {"command": ["true"]}});
     let state = json!({
@@ -25,10 +24,15 @@ fn with_restarting_replica(exit_code: i32, answering: usize) -> Scene {
     });
     let spec = json!({"containers": pod["spec"]["containers"]});
     scene.patch(
-        "pods/db-2",
+        name,
         json!({"spec": spec, "status": {"containerStatuses": [state]}}),
     );
+}
 
+/// The primary never responds, and db-2 only from its `answering`th query on.
+fn with_restarting_replica(exit_code: i32, answering: usize) -> Scene {
+    let scene = postgres();
+    set_restarted(&scene, "pods/db-2", exit_code);
     let mut queries = 0;
     scene.exec(move |_, call| {
         queries += usize::from(call.ordinal() == 2);
@@ -41,7 +45,7 @@ fn with_restarting_replica(exit_code: i32, answering: usize) -> Scene {
 fn a_failover_waits_for_the_answer_of_a_replica_that_its_probe_restarts() {
     let plan = with_restarting_replica(0, 8).run(&FAILOVER).expect_exit(0);
     for text in [
-        "db-2 is being restarted by a liveness probe; waiting up to 6m",
+        "db-2 is being restarted by a liveness probe; waiting up to 12m",
         "make db-2 replicate from db-1",
     ] {
         assert!(plan.contains(text), "{plan:?}");
@@ -56,6 +60,28 @@ fn status_prints_that_failover() {
         status.contains("kubectl stateful promote db --failover"),
         "{status:?}"
     );
+}
+
+#[test]
+fn the_failover_is_printed_and_waits_although_no_member_responds() {
+    let scene = postgres();
+    set_not_ready(&scene, "node-1");
+    for pod in ["pods/db-1", "pods/db-2"] {
+        set_restarted(&scene, pod, 0);
+    }
+    scene.exec(|_, call| postgres_answer(call, &[0, 1, 2]));
+    let report = scene.status("db");
+    let node = crate::report::finding(&report, "node-not-ready");
+    assert_eq!(
+        node["options"][0]["command"],
+        "kubectl stateful promote db --failover -n shop"
+    );
+
+    let running = scene.start(&FAILOVER);
+    running.wait_for_text("db-1 and db-2 are being restarted");
+    scene.exec(|_, call| postgres_answer(call, &[0]));
+    let plan = running.wait().expect_exit(0);
+    assert!(plan.contains("failover from db-0 to db-1"), "{plan:?}");
 }
 
 #[test]
@@ -102,6 +128,62 @@ fn a_replica_that_has_restarted_empty_is_no_candidate_and_no_obstacle() {
     assert!(plan.contains("from redis-0 to redis-2"), "{plan:?}");
     let refused = scene.run(&[&failover[..], &["--to", "1"]].concat());
     assert!(refused.expect_exit(4).contains("redis-1 has no keys"));
+}
+
+/// redis-1 is ahead of redis-2, and only the replica with this ordinal responds.
+fn let_respond(scene: &Scene, ordinal: usize) {
+    scene.exec(move |_, call| {
+        if call.ordinal() != ordinal {
+            return fails("Connection refused");
+        }
+        let offset = if ordinal == 1 {
+            "offset:900"
+        } else {
+            "offset:518"
+        };
+        let state = recorded("redis/7.0.15/healthy-redis-2.txt")
+            .replace("link_status:up", "link_status:down")
+            .replace("offset:518", offset);
+        prints(state)
+    });
+}
+
+fn with_replicas_out_of_step() -> Scene {
+    let scene = on_three_nodes(include_str!("../cluster/workloads/redis.yaml"));
+    for pod in ["pods/redis-1", "pods/redis-2"] {
+        set_restarted(&scene, pod, 0);
+    }
+    let_respond(&scene, 1);
+    scene
+}
+
+#[test]
+fn replicas_that_never_respond_together_are_compared_by_their_latest_answers() {
+    let scene = with_replicas_out_of_step();
+    let running = scene.start(&["promote", "redis", "--failover", "--dry-run"]);
+    running.wait_for_text("redis-2 is being restarted");
+    let_respond(&scene, 2);
+    running.wait_for_text("redis-1 is the one to promote, and must start again");
+    let_respond(&scene, 1);
+
+    let plan = running.wait().expect_exit(0);
+    for text in [
+        "from redis-0 to redis-1",
+        "redis-2 keeps restarting, and was not ahead of redis-1",
+    ] {
+        assert!(plan.contains(text), "{plan:?}");
+    }
+    assert!(!plan.contains("--allow"), "{plan:?}");
+}
+
+#[test]
+fn the_replica_that_responds_is_refused_if_a_silent_one_was_ahead() {
+    let scene = with_replicas_out_of_step();
+    let running = scene.start(&["promote", "redis", "--failover", "--to", "2", "--dry-run"]);
+    running.wait_for_text("redis-2 is being restarted");
+    let_respond(&scene, 2);
+    let refused = running.wait().expect_exit(4);
+    assert!(refused.contains("redis-1 at 900"), "{refused:?}");
 }
 
 /// The master and `dead` sentinels, with its own, have been silent for 4 of the 60 s.

@@ -3,9 +3,8 @@
 //! In many charts, the liveness probe of a replica also asks the primary. Without that primary, the
 //! kubelet restarts the replica again and again, and it responds only in between.
 
-use super::{Promote, failed_primary};
-use crate::analyze::last_end;
-use crate::model::{End, PodName, Rule};
+use super::{Candidate, Promote, candidates, failed_primary};
+use crate::model::{Objection, ObjectionKind, PodName, Rule};
 use crate::planner::Situation;
 
 /// The replicas that keep a failover from starting now, if the kubelet will start all of them
@@ -14,43 +13,67 @@ pub fn restarting_replicas(situation: &Situation<'_>, request: &Promote) -> Vec<
     if request.failover.is_none() || situation.is_sharded() {
         return Vec::new();
     }
-    let Ok(failed) = failed_primary::find(situation, request) else {
-        return Vec::new();
+    // Without an answer of any replica, the failed primary is only one of the silent members.
+    let (silent, unknown_primaries) = match failed_primary::find(situation, request) {
+        Ok(failed) => (failed_primary::missed_replicas(situation, &failed.pod), 0),
+        Err(objection) if objection.rule == Rule::Unresponsive => (situation.unresponsive(), 1),
+        Err(_) => return Vec::new(),
     };
+    let (restarting, others): (Vec<PodName>, Vec<PodName>) =
+        silent.into_iter().partition(|member| {
+            let pod = situation.pod(member);
+            pod.is_some_and(|pod| pod.is_restarted_by_probe(situation.snapshot.taken_at))
+        });
 
-    let mut replicas = failed_primary::missed_replicas(situation, &failed.pod);
-    let has_candidate = situation.rows().any(|row| row.role.value().is_some());
-    let needs_all = !request.overrides.allows(Rule::Unreachable);
-    let is_restarting = |replica: &PodName| is_restarted_by_probe(situation, replica);
-    if needs_all && !replicas.iter().all(is_restarting) {
-        return Vec::new();
-    }
-    if !needs_all && has_candidate {
-        return Vec::new();
-    }
-    replicas.retain(is_restarting);
-    replicas
+    let helps = if request.overrides.allows(Rule::Unreachable) {
+        situation.rows().all(|row| row.role.value().is_none())
+    } else {
+        others.len() <= unknown_primaries
+    };
+    if helps { restarting } else { Vec::new() }
 }
 
-/// Whether a working kubelet has stopped the server of a member, which has a liveness probe. A
-/// server that crashes by itself is not expected to respond after its next start.
-fn is_restarted_by_probe(situation: &Situation<'_>, member: &PodName) -> bool {
-    let Some(pod) = situation.pod(member) else {
-        return false;
+/// Whether a failover must wait, once every replica has answered.
+pub enum Comparison {
+    /// A replica that can be promoted responds now.
+    Ready,
+    /// It must wait, for this reason.
+    Wait(String),
+    /// The failover is refused, and would be even if all replicas responded.
+    Refused,
+}
+
+/// Compares the replicas. The situation has the latest answers of those that are `silent` now.
+pub fn compare_replicas(
+    situation: &Situation<'_>,
+    request: &Promote,
+    requested: Option<&PodName>,
+    silent: &[PodName],
+) -> Comparison {
+    let Ok(mut found) = candidates(situation, request) else {
+        return Comparison::Refused;
     };
-    let is_node_down = pod.is_marked_by_node_controller()
-        || pod
-            .node
-            .as_ref()
-            .is_none_or(|node| situation.is_silent(node));
-    if is_node_down || pod.meta.deleting.is_some() || pod.has_ended() {
-        return false;
+    found.retain(|one| requested.is_none_or(|to| one.row.pod == *to));
+    let mut eligible = found.iter().filter(|one| one.is_eligible());
+    if eligible.clone().any(|one| !silent.contains(&one.row.pod)) {
+        return Comparison::Ready;
+    }
+    if let Some(best) = eligible.next() {
+        return Comparison::Wait(format!(
+            "all replicas have answered; {} is the one to promote, and must start again",
+            best.row.pod
+        ));
     }
 
-    let server = situation.container_of(member);
-    let mut specs = pod.containers.iter();
-    let has_probe = specs.any(|spec| spec.name == server && spec.liveness_delay_seconds.is_some());
-    let mut states = pod.container_states.iter();
-    let end = states.find(|state| state.name == server).and_then(last_end);
-    has_probe && end.is_some_and(End::is_by_kubelet)
+    // An answer may date from when the replica was still connected.
+    let is_transient = |objection: &Objection| objection.kind == ObjectionKind::Transient;
+    let may_pass = |one: &&Candidate| !silent.is_empty() && one.objections.iter().all(is_transient);
+    match found
+        .iter()
+        .find(may_pass)
+        .and_then(|one| one.objections.first())
+    {
+        Some(objection) => Comparison::Wait(objection.reason.clone()),
+        None => Comparison::Refused,
+    }
 }
