@@ -71,6 +71,11 @@ impl Plan {
         Some(self.pause()?.restoring)
     }
 
+    /// Whether some writes still fail after a failover. Its summary then says which.
+    pub fn leaves_outage(&self) -> bool {
+        self.goal.is_failover() && !self.summary.clients.is_empty()
+    }
+
     fn pause(&self) -> Option<PauseSteps> {
         if let Some(paused) = &self.phases.first()?.ends_pause {
             let last = self.step_count().checked_sub(1)?;

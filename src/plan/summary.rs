@@ -182,7 +182,9 @@ impl Plan {
         let account = Account::of([self]);
         let mut summary = self.summary.clone();
         if let Some(step) = self.restoring_step() {
-            summary.clients = format!("writes work again after step {}", step + 1);
+            if !self.leaves_outage() {
+                summary.clients = format!("writes work again after step {}", step + 1);
+            }
             // The caveats of a failover are about state that is lost with the failed primary.
             summary.add_to_data(&self.caveats.join("; "));
             return summary.consequences(&account, &self.accepted, &[]);

@@ -73,5 +73,10 @@ pub fn service_restored(step: usize, plan: &Plan, now: jiff::Timestamp) -> Optio
     } else {
         format!("{to} is the primary")
     };
-    (step == plan.restoring_step()?).then(|| format!("{result}: writes work again{outage}"))
+    let message = if plan.leaves_outage() {
+        format!("{result}; {}", plan.summary.clients)
+    } else {
+        format!("{result}: writes work again{outage}")
+    };
+    (step == plan.restoring_step()?).then_some(message)
 }

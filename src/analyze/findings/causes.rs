@@ -150,10 +150,9 @@ fn inherit(cause: &mut Finding, consequence: &Finding, topology: &Topology) {
         Code::VolumeFull | Code::FormerPrimary => 0,
         // A majority that returns with its volumes has every write; a recovery may lose some.
         Code::NoPrimary if topology.has_lost_majority && moves_member => cause.options.len(),
-        // A pod is mended without losing data; a node may take hours.
-        Code::NoPrimary if cause.code == Code::NodeNotReady => 0,
         Code::SlotsUnserved if !consequence.options.iter().any(is_failover) => return,
-        Code::SlotsUnserved if cause.code == Code::NodeNotReady => 0,
+        // A pod is mended without losing data; a node may take hours.
+        Code::NoPrimary | Code::SlotsUnserved if cause.code == Code::NodeNotReady => 0,
         Code::NoPrimary | Code::SlotsUnserved | Code::MemberNotServing => cause.options.len(),
         // A node or a volume does not fail because of the template.
         Code::RolloutStuck if POD.contains(&cause.code) => cause.options.len(),

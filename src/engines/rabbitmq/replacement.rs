@@ -154,14 +154,14 @@ pub(super) fn rebuild(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) 
         id: lost.name.clone(),
     };
 
-    let admit = via.poll(
+    let join = via.poll(
         format!("make {member} join, unless it has found the cluster (join_cluster)"),
         admin.operation(&ADMIT, &[node]),
     );
-    let admit = Step {
+    let admission = Step {
         ensures: vec![is_serving(&admin)],
         ..Step::idempotent(
-            admit,
+            join,
             Undo::impossible("it is a new node of the cluster"),
             Rebuild::TIMEOUT,
         )
@@ -179,7 +179,7 @@ pub(super) fn rebuild(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) 
     Rebuild {
         objection: lost.check_classic_queues(),
         before: forget_down(&admin, queues, undo).into(),
-        admission: Some(admit),
+        admission: Some(admission),
         after: vec![regrow],
         resynced_when: Some(is_serving(&admin)),
         ..Rebuild::default()

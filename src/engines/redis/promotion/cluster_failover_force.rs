@@ -56,8 +56,9 @@ pub(super) fn promotion(failover: &Failover<'_>) -> Promotion<FailoverDetails> {
         ),
     ];
     notes.extend(unidentified_note(failover, &view));
-    notes.extend(other_masters_note(failover, &view));
 
+    let mut base = failover.base_promotion();
+    base.summary.clients = remaining_outage(failover, &view).unwrap_or_default();
     Promotion {
         notes,
         promote: vec![Step { ensures, ..promote }],
@@ -67,7 +68,7 @@ pub(super) fn promotion(failover: &Failover<'_>) -> Promotion<FailoverDetails> {
             rejoin: Some(Rejoin::ByFailoverManager(pod_replicates_from(from, to))),
             verify: None,
         },
-        ..failover.base_promotion()
+        ..base
     }
 }
 
@@ -176,18 +177,17 @@ fn unidentified_note(failover: &Failover<'_>, view: &ClusterView<'_>) -> Option<
     Some(note.essential())
 }
 
-/// The note on the failed masters of other shards.
-fn other_masters_note(failover: &Failover<'_>, view: &ClusterView<'_>) -> Option<Text> {
+/// What the failed masters of other shards mean for the clients.
+fn remaining_outage(failover: &Failover<'_>, view: &ClusterView<'_>) -> Option<String> {
     let own = candidate_pod(failover)?.node()?.master.as_ref()?;
     let others = view.failed_masters().filter(|other| other.node.id != *own);
     let names: Vec<String> = others.map(|other| view.display_name(other)).collect();
     if names.is_empty() {
         return None;
     }
-    let note = text!(
+    Some(format!(
         "the slots of {} stay down: unless the cluster then elects a master for them, repeat this \
          failover",
         few(&names)
-    );
-    Some(note.essential())
+    ))
 }

@@ -307,8 +307,8 @@ fn unreachable_note(
              when it starts"
         ),
         (true, false) => text!(
-            "{replica} keeps restarting, and was not ahead of {candidate}; when it is back and this \
-             run has ended, {} makes it replicate from {to}",
+            "{replica} keeps restarting, and was not ahead of {candidate}; when it is back and \
+             this run has ended, {} makes it replicate from {to}",
             attach
         ),
         (false, true) => text!(

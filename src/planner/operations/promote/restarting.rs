@@ -54,26 +54,22 @@ pub fn compare_replicas(
         return Comparison::Refused;
     };
     found.retain(|one| requested.is_none_or(|to| one.row.pod == *to));
-    let mut eligible = found.iter().filter(|one| one.is_eligible());
-    if eligible.clone().any(|one| !silent.contains(&one.row.pod)) {
+    let responds = |one: &Candidate| !silent.contains(&one.row.pod);
+    if found.iter().any(|one| one.is_eligible() && responds(one)) {
         return Comparison::Ready;
     }
-    if let Some(best) = eligible.next() {
-        return Comparison::Wait(format!(
-            "all replicas have answered; {} is the one to promote, and must start again",
-            best.row.pod
-        ));
-    }
 
-    // An answer may date from when the replica was still connected.
+    // An answer may date from before the replica was ready, or had lost its connection.
     let is_transient = |objection: &Objection| objection.kind == ObjectionKind::Transient;
     let may_pass = |one: &&Candidate| !silent.is_empty() && one.objections.iter().all(is_transient);
-    match found
-        .iter()
-        .find(may_pass)
-        .and_then(|one| one.objections.first())
-    {
-        Some(objection) => Comparison::Wait(objection.reason.clone()),
-        None => Comparison::Refused,
-    }
+    let Some(best) = found.iter().find(may_pass) else {
+        return Comparison::Refused;
+    };
+    Comparison::Wait(match best.objections.first() {
+        Some(objection) if responds(best) => objection.reason.clone(),
+        Some(_) | None => format!(
+            "all replicas have answered; {} is the one to promote, and must start again",
+            best.row.pod
+        ),
+    })
 }
