@@ -185,6 +185,12 @@ impl Plan {
             if !self.leaves_outage() {
                 summary.clients = format!("writes work again after step {}", step + 1);
             }
+            if let Some(failed_at) = self.failed_at {
+                // Kubernetes reports a failure only after several missed heartbeats or probes.
+                let outage =
+                    crate::phrase::duration(self.made_at.duration_since(failed_at).as_secs());
+                summary.clients = format!("down for at least {outage}; {}", summary.clients);
+            }
             // The caveats of a failover are about state that is lost with the failed primary.
             summary.add_to_data(&self.caveats.join("; "));
             return summary.consequences(&account, &self.accepted, &[]);

@@ -195,12 +195,7 @@ fn halves(plan: &Plan, lasting_notes: &[Text], screen: &Screen) -> (String, Stri
 }
 
 fn write_headline(out: &mut String, plan: &Plan, screen: &Screen) {
-    let (subject, mut goal) = headline_parts(plan);
-    if let Some(failed_at) = plan.failed_at {
-        // Kubernetes reports a failure only after several missed heartbeats or probes.
-        let outage = phrase::duration(plan.made_at.duration_since(failed_at).as_secs());
-        goal = format!("{goal}; the primary has been down for at least {outage}");
-    }
+    let (subject, goal) = headline_parts(plan);
     write_title(out, &subject, &goal, screen);
 }
 

@@ -138,8 +138,9 @@ fn the_newest_replica_is_promoted_although_the_two_never_respond_together() {
     proves("the stale replica was compared, and the other one is the master");
 
     open(&namespace, "redis-1");
-    assert!(screen.contains("promote redis --to redis-2"), "{screen}");
-    namespace.job("promote redis --to redis-2");
+    let attach = "promote redis --to redis-2 --allow data-loss";
+    assert!(screen.contains(attach), "{screen}");
+    namespace.job(attach);
     eventually("the write on the replica that was left out", || {
         let found = redis_cli(&namespace, "redis-1", "GET late");
         (found == "2").then_some(()).ok_or(found)

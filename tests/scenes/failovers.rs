@@ -35,8 +35,8 @@ fn the_plan_of_a_failover_says_how_long_the_primary_has_been_down() {
     let down = json!({"type": "Ready", "status": "Unknown", "lastTransitionTime": since});
     scene.patch("nodes/node-1", json!({"status": {"conditions": [down]}}));
     scene.exec(|_, call| postgres_answer(call, &[0]));
-    let plan = scene.run(&["promote", "db", "--failover", "--dry-run"]);
-    assert!(plan.contains("has been down for at least 3h"), "{plan:?}");
+    let plan = scene.terminal("kubectl-stateful promote db --failover --dry-run -n shop");
+    assert!(plan.contains("down for at least 3h"), "{plan:?}");
 }
 
 #[test]

@@ -100,6 +100,13 @@ fn dead_node() -> Scene {
         cluster.set_power("node-1", false);
         cluster.update_conditions("node-1");
     });
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "the program reads the real clock"
+    )]
+    let since = jiff::Timestamp::now() - jiff::SignedDuration::from_mins(12);
+    let down = json!({"type": "Ready", "status": "Unknown", "lastTransitionTime": since});
+    scene.patch("nodes/node-1", json!({"status": {"conditions": [down]}}));
     scene
 }
 

@@ -56,13 +56,12 @@ pub(super) fn check(
             value: value.to_owned(),
         };
         finding = finding.option(
-            "create the PV again for that label, with the policy Retain; its data stays",
+            "create the PV again for that label; Retain keeps its data",
             context.change(Change::RepinVolume(repinning)),
         );
     }
     Some(finding.option(
-        "if no other volume selects the present value, change the label (kubelet: \
-         --hostname-override)",
+        "change the label, unless another volume selects its value",
         None,
     ))
 }

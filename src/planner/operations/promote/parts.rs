@@ -295,13 +295,18 @@ fn unreachable_note(
     let situation = planning.situation;
     let to = goal.new_primary().unwrap_or(candidate);
     // After an exchange, it finds its source under the old name.
-    let resyncs = to != candidate && situation.engine.copies.resync_empty_replica;
+    let copies_all = situation.engine.copies.resync_empty_replica;
+    let resyncs = to != candidate && copies_all;
+    let was_compared = planning.request.compared.contains(replica);
     let set = &situation.workload.meta;
-    let attach = kubectl(
-        "stateful promote {} --to {} -n {}",
-        &[&set.name, to, &set.namespace],
-    );
-    match (planning.request.compared.contains(replica), resyncs) {
+    // Such a replica loses its position in a restart, so a repair cannot compare it again.
+    let line = if was_compared && copies_all {
+        "stateful promote {} --to {} --allow data-loss -n {}"
+    } else {
+        "stateful promote {} --to {} -n {}"
+    };
+    let attach = kubectl(line, &[&set.name, to, &set.namespace]);
+    match (was_compared, resyncs) {
         (true, true) => text!(
             "{replica} keeps restarting, and was not ahead of {candidate}; it resyncs from {to} \
              when it starts"
