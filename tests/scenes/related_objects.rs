@@ -50,6 +50,11 @@ fn pdb(name: &str, rule: &Value) -> Value {
 #[ignore = "needs kubectl"]
 fn missing_pdb_blocking_pdb_and_overlapping_pdbs() {
     let scene = Scene::new("q", "busybox:1.37", 2);
+    // Without roles, a PDB would count as evidence that a member may stop.
+    assert!(finding(&scene.status("q"), "pdb-missing")["next"].is_null());
+    for (pod, role) in [("pods/q-0", "primary"), ("pods/q-1", "replica")] {
+        scene.patch(pod, json!({"metadata": {"labels": {"role": role}}}));
+    }
     let report = scene.status("q");
     // kubectl would send the PDB in protobuf, which the fake server does not read.
     let create = finding(&report, "pdb-missing")["next"].as_str().unwrap();

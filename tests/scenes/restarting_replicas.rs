@@ -204,7 +204,7 @@ fn replicas_that_never_respond_together_are_compared_by_their_latest_answers() {
     ] {
         assert!(plan.contains(text), "{plan:?}");
     }
-    assert!(!plan.contains("--allow"), "{plan:?}");
+    assert!(!plan.contains("overridden"), "{plan:?}");
 }
 
 #[test]

@@ -575,6 +575,11 @@ fn a_slot_name_of_a_compromised_standby_reaches_no_other_member() {
 #[ignore = "needs kubectl"]
 fn suggested_commands_have_the_context_and_no_options_from_a_file() {
     let scene = Scene::new("q", "busybox:1.37", 3);
+    // Only a workload with roles gets the command for a PDB.
+    let set_role = |role: Value| {
+        scene.patch("pods/q-0", json!({"metadata": {"labels": {"role": role}}}));
+    };
+    set_role(json!("primary"));
     let context = scene
         .shell("kubectl config current-context")
         .stdout
@@ -586,6 +591,7 @@ fn suggested_commands_have_the_context_and_no_options_from_a_file() {
             .run(&["status", "q", "--context", &context])
             .contains(&suggestion)
     );
+    set_role(Value::Null);
     interrupt(&scene, &[]);
     let locked = scene
         .run(&[&SCALE_DOWN[..], &["--context", &context]].concat())
@@ -597,6 +603,7 @@ fn suggested_commands_have_the_context_and_no_options_from_a_file() {
         "{locked:?}"
     );
 
+    set_role(json!("primary"));
     scene
         .run(&["report", "q", "--file", "q.json"])
         .expect_exit(0);
