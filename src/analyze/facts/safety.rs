@@ -430,7 +430,7 @@ impl SafetyCheck<'_, '_> {
     /// The PDB in which a workload that shows no roles states how many members it needs. Its
     /// present count is a rule of its own, for which a run can wait.
     fn declaring_pdb<'p>(&'p self, ordinal: &OrdinalContext<'p>) -> Option<&'p Pdb> {
-        if !relies_on_pdb(self.context, self.engine) {
+        if !relies_on_pdb(self.database, self.context, self.engine) {
             return None;
         }
         let [pdb] = self.context.pdbs_covering(ordinal)[..] else {
@@ -488,9 +488,13 @@ impl SafetyCheck<'_, '_> {
 }
 
 /// Whether a PDB is the only possible evidence that the other members work without one.
-pub(crate) fn relies_on_pdb(context: &SetContext<'_>, engine: &str) -> bool {
+pub(crate) fn relies_on_pdb(
+    database: &DatabaseContext<'_>,
+    context: &SetContext<'_>,
+    engine: &str,
+) -> bool {
     let shows_role = |pod| engines::shows_role(context.workload, pod);
-    engines::is_generic(engine) && !context.pods().any(shows_role)
+    engines::is_generic(engine) && !database.pods().any(shows_role)
 }
 
 fn check_down(ordinal: &OrdinalContext<'_>) -> Option<Objection> {

@@ -65,7 +65,7 @@ pub(super) fn find<'a>(
     policies::find_data_without_claim(database, context, recognised, topology, &mut findings);
     older_data::find(context, engine, topology, &mut findings);
     services::find(context, topology, &mut findings);
-    pdbs::find(context, engine, &mut findings);
+    pdbs::find(database, context, engine, &mut findings);
     pdbs::find_controllers(context, topology, &mut findings);
     placement::find(database, context, &mut findings);
     replication::find(database, topology, replication, criteria, &mut findings);

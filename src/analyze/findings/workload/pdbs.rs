@@ -1,6 +1,6 @@
 //! PDBs, autoscalers, and controllers that revert changes.
 
-use crate::analyze::facts::context::SetContext;
+use crate::analyze::facts::context::{DatabaseContext, SetContext};
 use crate::analyze::facts::{Owner, head, owners, safety};
 use crate::analyze::is_primary_label;
 use crate::model::{
@@ -15,13 +15,18 @@ const KEDA_LABEL: &str = "scaledobject.keda.sh/name";
 /// In a conflict, an older change of the replicas would have been reverted.
 const RECENT_RESCALE_SECONDS: i64 = 15 * 60;
 
-pub(crate) fn find(context: &SetContext<'_>, engine: &str, findings: &mut Vec<Finding>) {
+pub(crate) fn find(
+    database: &DatabaseContext<'_>,
+    context: &SetContext<'_>,
+    engine: &str,
+    findings: &mut Vec<Finding>,
+) {
     if !context.index.has_read(Resource::Pdbs) {
         return;
     }
     let pdbs = context.pdbs();
     if pdbs.is_empty() && context.workload.replicas > 1 && !has_pdb_for_role(context) {
-        findings.push(missing_finding(context, engine));
+        findings.push(missing_finding(database, context, engine));
     }
     let is_pod_starting = context
         .desired_ordinals()
@@ -39,7 +44,11 @@ pub(crate) fn find(context: &SetContext<'_>, engine: &str, findings: &mut Vec<Fi
     report_overlaps(context, findings);
 }
 
-fn missing_finding(context: &SetContext<'_>, engine: &str) -> Finding {
+fn missing_finding(
+    database: &DatabaseContext<'_>,
+    context: &SetContext<'_>,
+    engine: &str,
+) -> Finding {
     let predicate = "has no PodDisruptionBudget";
     let finding = Finding::new(
         Severity::Note,
@@ -48,7 +57,7 @@ fn missing_finding(context: &SetContext<'_>, engine: &str) -> Finding {
         predicate,
     )
     .why("draining two nodes at once takes down two members at once");
-    if !safety::relies_on_pdb(context, engine) {
+    if !safety::relies_on_pdb(database, context, engine) {
         return finding.next(create_pdb_command(context));
     }
     // Plans take such a PDB as evidence, so its limit must come from the user, and not from here.
