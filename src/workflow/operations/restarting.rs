@@ -81,6 +81,10 @@ impl Promotion<'_> {
         requested: Option<&PodName>,
         answers: &Answers,
     ) -> Result<(Snapshot, Promote), Failure> {
+        if self.request.failover.is_none() {
+            return Ok((snapshot, self.request.clone()));
+        }
+
         let ui = &self.runner.context.ui;
         let limit = self.runner.settings.timeout;
         let limit = limit.unwrap_or(MAX_WAIT).min(MAX_WAIT);
@@ -128,7 +132,7 @@ impl Promotion<'_> {
             }
             progress
                 .get_or_insert_with(|| ui.progress("waiting"))
-                .set(&format!("waiting for the kubelet; giving up in {left}"));
+                .set(&format!("waiting up to {left} for the kubelet"));
             tokio::time::sleep(INTERVAL).await;
             snapshot = Box::pin(self.read()).await?;
         }

@@ -334,15 +334,16 @@ pub(super) fn check_unreachable(
         return None;
     }
     let names = list(&replicas);
-    Some(
-        Rule::Unreachable
-            .unknown(format!(
-                "besides the primary {failed}, {names} cannot be reached"
-            ))
-            .fix(format!(
-                "bring {names} back, or make sure that {names} cannot start as a primary"
-            )),
-    )
+    Some(unreachable(failed, &names).fix(format!(
+        "bring {names} back, or make sure that {names} cannot start as a primary"
+    )))
+}
+
+/// The objection to a failover without the replicas that have these `names`.
+pub(super) fn unreachable(failed: &PodName, names: &str) -> Objection {
+    Rule::Unreachable.unknown(format!(
+        "besides the primary {failed}, {names} cannot be reached"
+    ))
 }
 
 /// Refuses a failover while a replica is configured for a server that is no member: the member that

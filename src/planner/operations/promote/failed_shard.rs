@@ -67,10 +67,5 @@ pub(super) fn check_unreachable(situation: &Situation<'_>, failed: &PodName) -> 
         return None;
     }
     let names = list(&replicas);
-    let reason = format!("besides the primary {failed}, {names} cannot be reached");
-    Some(
-        Rule::Unreachable
-            .unknown(reason)
-            .fix(format!("bring {names} back")),
-    )
+    Some(failed_primary::unreachable(failed, &names).fix(format!("bring {names} back")))
 }

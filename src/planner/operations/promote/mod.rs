@@ -182,7 +182,8 @@ pub(in crate::planner) fn recheck(
     plan: &Plan,
 ) -> Vec<Objection> {
     let mut request = request_of(plan).map_or_default(|(_, request)| request);
-    // A replica that the plan leaves out was compared or given up. If it responds, it counts again.
+    // The plan leaves out only replicas that were compared, or that an override covers. One that
+    // responds now is checked again.
     let silent = situation.unresponsive().into_iter();
     request.compared = silent
         .filter(|pod| plan.unreachable.contains(pod))
