@@ -3,7 +3,7 @@
 /// Reads `16MiB`, `16Mi`, `500M` or plain bytes.
 pub(super) fn parse_size(text: &str) -> Result<u64, String> {
     let text = text.strip_suffix('B').unwrap_or(text);
-    crate::wire::parse_bytes(text)
+    crate::model::parse_bytes(text)
         .ok_or_else(|| "write it as 16MiB, 500M or a number of bytes".to_owned())
 }
 

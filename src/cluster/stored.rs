@@ -14,12 +14,12 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference}
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
+use crate::model::parse_bytes;
 use crate::model::{
     DEFAULT_CONTAINER, Namespace, OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT,
     OUT_OF_SERVICE_VALUE, STANDALONE_OWNER, Uid, is_terminal_phase,
 };
 use crate::phrase::{Quote, name_or_quote};
-use crate::wire::parse_bytes;
 
 pub(crate) type Pv = Stored<PersistentVolume>;
 pub(crate) type Pvc = Stored<PersistentVolumeClaim>;

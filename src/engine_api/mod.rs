@@ -242,7 +242,7 @@ impl Engine {
         restart: Restart::PLAIN,
         addition: AdditionMethod::BY_TEMPLATE,
         removal: RemovalMethod::Manual("remove it with the engine's own commands first"),
-        resync: Resync::Never("it is unknown whether an empty member resyncs from the others"),
+        resync: Resync::Unknown,
         data_format: None,
         upgrades: upgrade::Upgrades::UNKNOWN,
         promoter: None,
@@ -436,8 +436,11 @@ impl Engine {
     /// not checked here.
     pub fn rebuild(&self, answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Rebuild {
         match self.resync {
-            Resync::Never(why) => Rebuild::refused(removal::no_resync(why)),
-            Resync::Planned(plan) | Resync::Verified(plan) => plan(answers, request),
+            Resync::Unknown => Rebuild::refused(removal::no_resync(
+                "it is unknown whether an empty member resyncs from the others",
+            )),
+            Resync::Manual { why, steps } => rebuild::by_hand(why, steps),
+            Resync::Verified(plan) => plan(answers, request),
         }
     }
 

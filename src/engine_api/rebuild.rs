@@ -2,16 +2,22 @@
 
 use super::removal::no_resync;
 use super::{HelperTask, MemberServer, ProbeAnswers};
-use crate::model::{ContainerName, CopyState, Needs, Objection, PartCopy, PodName, Rule, Workload};
+use crate::model::{
+    ContainerName, CopyState, Namespace, Needs, Objection, PartCopy, PodName, Rule, Workload,
+};
+use crate::phrase::{kubectl, text};
 use crate::plan::{Check, Step, Timeout, Undo};
 
 /// Whether a member that starts with empty volumes gets its data from the others.
 pub(crate) enum Resync {
-    /// It does not, for this reason.
-    Never(&'static str),
-    /// See [`Engine::rebuild`](super::Engine::rebuild).
-    Planned(fn(&ProbeAnswers<'_>, &RebuildRequest<'_>) -> Rebuild),
-    /// Like `Planned`, and tested on a real cluster.
+    Unknown,
+    /// No plan does that.
+    Manual {
+        why: &'static str,
+        /// How the engine's own manual replaces a member whose node is gone.
+        steps: &'static str,
+    },
+    /// It does, as tested on a real cluster. See [`Engine::rebuild`](super::Engine::rebuild).
     Verified(fn(&ProbeAnswers<'_>, &RebuildRequest<'_>) -> Rebuild),
 }
 
@@ -96,9 +102,28 @@ impl Rebuild {
     }
 }
 
+/// The refusal of a member that only the engine's own `steps` can replace.
+pub(super) fn by_hand(reason: impl Into<String>, steps: &str) -> Rebuild {
+    let fix = format!("if its node is off for good, and the others have a quorum: {steps}");
+    Rebuild::refused(no_resync(reason).fix(fix))
+}
+
+/// The reason not to empty a member that works.
+pub(crate) fn still_works(member: &PodName, namespace: &Namespace) -> Objection {
+    let migrate = kubectl("stateful migrate {} -n {}", &[member, namespace]);
+    no_resync(format!(
+        "{member} works, and would have to leave the cluster first"
+    ))
+    .fix(text!("move it with its data: {}", migrate))
+}
+
 /// Refuses a member that may be a voter. With an empty volume, it could elect a leader that lacks
-/// committed changes.
-pub(crate) fn unless_voter(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Rebuild {
+/// committed changes. `steps` replace it by hand.
+pub(crate) fn unless_voter(
+    answers: &ProbeAnswers<'_>,
+    request: &RebuildRequest<'_>,
+    steps: &str,
+) -> Rebuild {
     let quorums = answers
         .topology
         .parts
@@ -113,8 +138,9 @@ pub(crate) fn unless_voter(answers: &ProbeAnswers<'_>, request: &RebuildRequest<
     if votes.peek().is_some() && !votes.any(may_be_own) {
         return Rebuild::default();
     }
-    Rebuild::refused(no_resync(format!(
+    let reason = format!(
         "{} may be a voter, and could elect a leader that lacks committed changes",
         request.name
-    )))
+    );
+    by_hand(reason, steps)
 }

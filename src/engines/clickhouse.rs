@@ -82,7 +82,11 @@ pub(super) const ENGINE: Engine = Engine {
         "every replica accepts writes: redirect clients in the proxy or load balancer in front of \
          it",
     ),
-    resync: Resync::Never("refilling an empty ClickHouse replica has not been tested"),
+    resync: Resync::Manual {
+        why: "a replica with an empty volume has no tables, and no plan creates them",
+        steps: "run `SYSTEM DROP REPLICA` for it on another replica, delete its PVC and its pod, \
+                and create its tables again",
+    },
     role_probes: &[ID],
     peer_ports: &[9009],
     log_files: Some("/var/log/clickhouse-server/*.err.log"),

@@ -75,7 +75,11 @@ pub(super) const ENGINE: Engine = Engine {
         "every server accepts all requests: redirect clients in the proxy or load balancer in \
          front of it",
     ),
-    resync: Resync::Never("healing an empty MinIO server has not been tested"),
+    resync: Resync::Manual {
+        why: "without a login, no plan can tell when MinIO has healed an empty drive",
+        steps: "delete its PVCs and its pod; MinIO heals the new drives by itself, and until then \
+                no other server is safe to stop",
+    },
     role_probes: &[ID],
     addition: AdditionMethod {
         joining: Joining::Template(|_, _| Some(fixed_pool())),

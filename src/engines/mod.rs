@@ -38,7 +38,7 @@ use crate::plan::Operation;
 pub(crate) use cassandra::nodetool::{REMOVE_NODE, REPAIR_NODE};
 pub(crate) use citus::citus_group;
 pub use generic::hooks::{hook_argv, is_hook, remove_probe_hooks};
-pub use generic::shows_role;
+pub use generic::{has_independent_members, shows_role};
 pub use postgres::{pgbouncer, pgpool};
 pub use redact::redact;
 pub(crate) use redis::clients::{ACCEPT_PASSWORD, DUMP_WITHOUT_DISK};

@@ -109,7 +109,11 @@ pub(super) const ENGINE: Engine = Engine {
         ..Restart::PLAIN
     },
     is_verified: true,
-    resync: Resync::Never("a server with an empty volume must be joined and unsealed manually"),
+    resync: Resync::Manual {
+        why: "a server with an empty volume must be joined and unsealed manually",
+        steps: "run `vault operator raft remove-peer` with its ID on the active server, delete its \
+                PVC and its pod, and unseal it; without `retry_join`, `raft join` comes first",
+    },
     role_probes: &[ID],
     operations: OPERATIONS,
     addition: AdditionMethod {

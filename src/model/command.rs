@@ -126,6 +126,11 @@ pub enum Request {
         request_bytes: u64,
         limit_bytes: u64,
     },
+    /// Restarts `pod`, or else all members.
+    Restart {
+        set: WorkloadName,
+        pod: Option<PodName>,
+    },
     /// With `revision`, returns to that one.
     Rollout {
         set: WorkloadName,
@@ -376,6 +381,7 @@ impl Request {
             Self::ScaleDown { .. } => "scale-down",
             Self::ScaleUp { .. } => "scale-up",
             Self::Resize { .. } | Self::ResizeMemory { .. } => "resize",
+            Self::Restart { .. } => "restart",
             Self::Rollout { .. } | Self::FreezeRollout(_) => "rollout",
             Self::Debug { .. } => "debug",
             Self::Resume(_) => "resume",
@@ -465,6 +471,8 @@ impl Request {
                 revision: Some(revision),
             } => command("rollout {} --to-revision {}", &[set, revision]),
             Self::FreezeRollout(set) => command("rollout {} --hold", &[set]),
+            Self::Restart { set, pod: None } => command("restart {}", &[set]),
+            Self::Restart { pod: Some(pod), .. } => command("restart {}", &[pod]),
             Self::Debug {
                 pod, image, copy, ..
             } => {
@@ -524,6 +532,8 @@ impl Request {
                 revision: Some(revision),
             } => format!("return {set} to revision {revision}"),
             Self::FreezeRollout(set) => format!("freeze the rollout of {set}"),
+            Self::Restart { set, pod: None } => format!("restart the members of {set}"),
+            Self::Restart { pod: Some(pod), .. } => format!("restart {pod}"),
             Self::Debug { pod, .. } => format!("stop {pod}, and repair its files"),
             Self::Resume(_) => "complete the run".to_owned(),
             Self::Undo(_) => "revert the run".to_owned(),

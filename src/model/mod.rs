@@ -83,7 +83,7 @@ pub use pod::{
     HELPER_LABEL, HOLD_FINALIZER, Phase, Pod, REVISION_LABEL, helper_pod_name, is_at,
     is_terminal_phase, writer_pod_name,
 };
-pub(crate) use quantity::{is_same_quantity, parse_quantity};
+pub(crate) use quantity::{is_same_quantity, parse_bytes, parse_quantity};
 pub use recipient::{Recipient, RecipientKind, RecipientTable};
 pub use related_objects::{
     AddressList, AddressListKind, Autoscaler, EARLY_ROUTE_ANNOTATION, Endpoint, Event, Pdb,

@@ -28,6 +28,17 @@ pub(crate) fn parse_quantity(text: &str) -> Option<f64> {
     Some(number.parse::<f64>().ok()? * factor)
 }
 
+/// Parses a quantity of Kubernetes to whole bytes; `None` if it is invalid or negative.
+pub(crate) fn parse_bytes(text: &str) -> Option<u64> {
+    let bytes = parse_quantity(text)?.ceil();
+    #[expect(
+        clippy::cast_possible_truncation,
+        clippy::cast_sign_loss,
+        reason = "the range is checked"
+    )]
+    (bytes.is_finite() && (0.0..18e18).contains(&bytes)).then_some(bytes as u64)
+}
+
 /// Whether two quantities are valid and equal, at the precision of Kubernetes: a thousandth.
 pub(crate) fn is_same_quantity(one: &str, other: &str) -> bool {
     parse_quantity(one)

@@ -176,6 +176,15 @@ impl CommandLine {
         matches!(&self.calls[..], [call] if call.arguments.starts_with("stateful status "))
     }
 
+    /// The words after `kubectl stateful`, if the line is only that call.
+    pub(crate) fn plugin_words(&self) -> Option<Vec<&str>> {
+        let [call] = &self.calls[..] else {
+            return None;
+        };
+        let words = call.arguments.strip_prefix("stateful ")?.split(' ');
+        call.rest.is_empty().then(|| words.collect())
+    }
+
     /// The line as the user types it.
     pub fn render(&self, flags: &Flags) -> String {
         self.calls.iter().map(|call| call.render(flags)).join(" ")

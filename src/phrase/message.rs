@@ -78,9 +78,24 @@ impl Text {
     }
 
     pub(crate) fn has_command(&self) -> bool {
-        self.pieces
-            .iter()
-            .any(|piece| matches!(piece, Piece::Command(_)))
+        self.first_command().is_some()
+    }
+
+    pub(crate) fn first_command(&self) -> Option<&CommandLine> {
+        self.pieces.iter().find_map(|piece| match piece {
+            Piece::Prose(_) => None,
+            Piece::Command(command) => Some(command),
+        })
+    }
+
+    /// The text with prose in the place of its first command.
+    pub(crate) fn with_first_command_as(&self, prose: &str) -> Self {
+        let mut pieces = self.pieces.clone();
+        let is_command = |piece: &&mut Piece| matches!(piece, Piece::Command(_));
+        if let Some(first) = pieces.iter_mut().find(is_command) {
+            *first = Piece::Prose(prose.to_owned());
+        }
+        Self::of(pieces)
     }
 
     /// Whether it suggests a change with kubectl itself.

@@ -28,8 +28,8 @@ const STOP_MARGIN_SECONDS: u64 = 60;
 
 /// One StatefulSet, with everything that plans and checks are based on.
 pub struct Situation<'a> {
-    pub(super) snapshot: &'a Snapshot,
-    pub(super) workload: &'a Workload,
+    pub(crate) snapshot: &'a Snapshot,
+    pub(crate) workload: &'a Workload,
     /// All StatefulSets of its database, with their heads.
     pub(super) sets: Vec<(&'a Workload, Head)>,
     /// The facts of the StatefulSet, with the rows of the whole database.
@@ -39,7 +39,7 @@ pub struct Situation<'a> {
     pub(crate) topology: Topology,
     pub(super) engine: &'static Engine,
     /// The container given with `--container`.
-    pub(super) container: Option<&'a str>,
+    pub(crate) container: Option<&'a str>,
     pub(super) max_lag_bytes: u64,
 }
 
@@ -92,6 +92,14 @@ impl<'a> Situation<'a> {
             .map(|row| row.pod.clone());
         situation.routes = Routes::of(snapshot, &sets, members, situation.is_sharded());
         Some(situation)
+    }
+
+    /// The criteria with which another StatefulSet of the database is judged alike.
+    pub(crate) fn criteria(&self) -> Criteria {
+        Criteria {
+            max_lag_bytes: self.max_lag_bytes,
+            engine: Some(self.engine.name.to_owned()),
+        }
     }
 
     /// Makes a plan without notes. The caller adds the phases.

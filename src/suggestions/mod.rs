@@ -1,14 +1,19 @@
-//! Checks each command that a finding suggests.
+//! Checks each command that a finding or a refusal (`fixes`) suggests.
 //!
 //! A command of this program is planned (`proposal`). One of kubectl is applied to a copy of the
 //! snapshot (`effect`), which is analysed again. A command that would be refused, needs an
 //! override, or would cause new trouble, is replaced by the reason.
 
 mod effect;
+mod fixes;
 mod proposal;
 #[cfg(test)]
+mod recorded_tests;
+#[cfg(test)]
 mod tests;
+mod typed;
 
+pub use fixes::check_fixes;
 use proposal::Proposals;
 
 use crate::analyze::diff::{self, ObjectKind, SetDiff};

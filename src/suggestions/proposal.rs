@@ -146,25 +146,6 @@ fn add_note(report: &mut Report, code: Code, sentence: &'static str, objection: 
     report.findings.insert(after_causes, note.into());
 }
 
-fn judge(command: &str, objections: &[Objection]) -> Verdict {
-    match (
-        objections.iter().find(|one| !one.can_be_overridden()),
-        objections.first(),
-    ) {
-        (Some(Objection { reason, fix, .. }), _) => {
-            // The user is reading `status` already.
-            let fix = fix.as_ref().filter(|fix| !fix.refers_to_status());
-            let fix = fix.map_or_default(|fix| text!("; {}", fix));
-            Verdict::Withheld(text!("`{command}` refuses that now: {reason}{}", fix))
-        }
-        (None, Some(first)) => Verdict::Withheld(text!(
-            "`{command}` refuses that without an override: {}",
-            first.reason
-        )),
-        (None, None) => Verdict::Safe,
-    }
-}
-
 /// Plans commands for one StatefulSet of a snapshot.
 pub(super) struct Proposals<'a> {
     pub(super) snapshot: &'a Snapshot,
@@ -178,8 +159,26 @@ impl Proposals<'_> {
     /// suggested.
     pub(super) fn plan(&self, proposal: &Request) -> Verdict {
         match self.objections(proposal) {
-            Some(objections) => judge(proposal.name(), &objections),
+            Some(objections) => self.judge(proposal.name(), &objections),
             None => Verdict::Needless,
+        }
+    }
+
+    fn judge(&self, command: &str, objections: &[Objection]) -> Verdict {
+        match (
+            objections.iter().find(|one| !one.can_be_overridden()),
+            objections.first(),
+        ) {
+            (Some(obstacle), _) => Verdict::Withheld(text!(
+                "`{command}` refuses that now: {}{}",
+                obstacle.reason,
+                self.way_past(obstacle, &[])
+            )),
+            (None, Some(first)) => Verdict::Withheld(text!(
+                "`{command}` refuses that without an override: {}",
+                first.reason
+            )),
+            (None, None) => Verdict::Safe,
         }
     }
 
@@ -206,7 +205,7 @@ impl Proposals<'_> {
         };
         match recreate::decide(&situation, &request) {
             Ok(_) => Verdict::Safe,
-            Err(refusal) => judge("recreate", &refusal.objections),
+            Err(refusal) => self.judge("recreate", &refusal.objections),
         }
     }
 
@@ -287,7 +286,7 @@ impl Proposals<'_> {
     }
 
     /// The reasons against a proposal; `None` if it does not apply to any member.
-    fn objections(&self, proposal: &Request) -> Option<Vec<Objection>> {
+    pub(super) fn objections(&self, proposal: &Request) -> Option<Vec<Objection>> {
         let situation = self.situation(self.set)?;
         let (id, now) = (RunId(String::new()), self.snapshot.taken_at);
         let promoted = |request: &Promote| {
@@ -446,6 +445,17 @@ impl Proposals<'_> {
                     id,
                     now,
                 )))
+            }
+            Request::Restart { pod, .. } => {
+                let kind = match pod {
+                    Some(_) => RestartKind::Member,
+                    None => RestartKind::Database,
+                };
+                let restart = Restart {
+                    rolling: planner::select_pods(&situation, kind, pod.as_ref(), None),
+                    overrides: Overrides::default(),
+                };
+                Some(rollout_objections(&situation, &restart))
             }
             Request::FreezeRollout(_) => {
                 let rolling = planner::select_pods(&situation, RestartKind::Canary, None, None);

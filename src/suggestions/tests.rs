@@ -35,6 +35,39 @@ fn shown(command: &Change, change: build::Change) -> String {
 }
 
 #[test]
+fn a_printed_command_is_read_back_as_its_request() {
+    let snapshot = TestCluster::healthy().snapshot;
+    let (set, pod) = (&snapshot.workloads[0], PodName::from("db-1"));
+    let read = |namespace: &str, request: &Request| {
+        let line = Command::plugin(&namespace.into(), request.clone()).line();
+        typed::request(&line, &[set]).map(|(_, request)| request)
+    };
+    for request in [
+        Request::Migrate(pod.clone()),
+        Request::Rebuild(pod.clone()),
+        Request::Rejoin(pod.clone()),
+        Request::Failover(set.name()),
+        Request::Cleanup(set.name()),
+        Request::Restart {
+            set: set.name(),
+            pod: Some(pod),
+        },
+        Request::Rollout {
+            set: set.name(),
+            revision: Some("2".to_owned()),
+        },
+        Request::Resize {
+            set: set.name(),
+            bytes: 1 << 30,
+            template: Some("data".to_owned()),
+        },
+    ] {
+        assert_eq!(read("shop", &request).as_ref(), Some(&request));
+        assert_eq!(read("other", &request), None);
+    }
+}
+
+#[test]
 fn a_command_is_withheld_only_where_it_would_cause_trouble() {
     let cases: [(Change, &str, build::Change, &str); 8] = [
         (

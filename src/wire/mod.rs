@@ -34,7 +34,6 @@ pub(crate) use json::{JsonPosition, without_deep_values};
 pub(crate) use network_policy::NetworkPolicy;
 pub(crate) use pod::Pod;
 pub(crate) use related_objects::{Autoscaler, EndpointSlice, Event, Node, Pdb, Service};
-pub(crate) use scalar::parse_bytes;
 pub(crate) use scrub::scrub;
 pub(crate) use storage::{Claim, StorageClass, Volume};
 pub(crate) use unreachable::{NodeLease, StrandedPod};

@@ -1,5 +1,6 @@
 //! Values whose encoding differs between protobuf and JSON.
 
+use crate::model::parse_bytes;
 use std::fmt;
 
 use jiff::Timestamp;
@@ -84,17 +85,6 @@ impl<'de> Deserialize<'de> for Quantity {
             .deserialize_any(TextOrNumber)
             .map(|text| Self { text })
     }
-}
-
-/// Parses a quantity of Kubernetes to whole bytes; `None` if it is invalid or negative.
-pub(crate) fn parse_bytes(text: &str) -> Option<u64> {
-    let bytes = crate::model::parse_quantity(text)?.ceil();
-    #[expect(
-        clippy::cast_possible_truncation,
-        clippy::cast_sign_loss,
-        reason = "the range is checked"
-    )]
-    (bytes.is_finite() && (0.0..18e18).contains(&bytes)).then_some(bytes as u64)
 }
 
 /// A number or text, such as a percentage.

@@ -8,7 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use crate::support::{
-    CommandResult, Namespace, Node, edited, eventually, plain_set, proves, run, workload,
+    CommandResult, Namespace, Node, edited, eventually, load_image, plain_set, proves, run,
+    workload,
 };
 
 const LOCAL: &str = "local-path";
@@ -51,6 +52,14 @@ rows! {
     patroni_loses_its_leader_on_a_local_volume: PATRONI, LOCAL, [0], Stays;
     etcd_loses_one_of_three_on_a_local_volume: ETCD, LOCAL, [0], Stays;
     etcd_loses_two_of_three_on_network_volumes: ETCD, NETWORK, [0, 1], Stays;
+    mongodb_loses_its_first_member_on_a_local_volume: MONGODB, LOCAL, [0], Stays;
+    cassandra_loses_one_of_three_on_a_network_volume: CASSANDRA, NETWORK, [1], Stays;
+    opensearch_loses_one_of_three_on_a_local_volume: OPENSEARCH, LOCAL, [0], Stays;
+    zookeeper_loses_one_of_three_on_a_local_volume: ZOOKEEPER, LOCAL, [0], Stays;
+    kafka_loses_a_broker_on_a_local_volume: KAFKA_BROKERS, LOCAL, [1], Stays;
+    kafka_loses_a_controller_on_a_local_volume: KAFKA_COMBINED, LOCAL, [1], Stays;
+    vault_loses_one_of_three_on_a_local_volume: VAULT, LOCAL, [2], Stays;
+    minio_loses_one_of_four_on_a_local_volume: MINIO, LOCAL, [1], Stays;
     files_lose_their_node_on_network_volumes: FILES, NETWORK, [0, 1], Stays;
 }
 
@@ -67,6 +76,17 @@ struct Workload {
     read: &'static [&'static str],
     /// The members that have each number.
     copies: usize,
+    /// Runs before `setup`.
+    prepare: fn(&Namespace),
+    /// Set if no plan replaces a member on a local volume.
+    by_hand: Option<OwnSteps>,
+}
+
+/// The steps that `status` then gives, around the deletion of the member's PVC and pod.
+struct OwnSteps {
+    words: &'static str,
+    /// Runs in the first member.
+    before: &'static [&'static str],
 }
 
 const REDIS_CLUSTER: Workload = Workload {
@@ -85,6 +105,7 @@ const REDIS_CLUSTER: Workload = Workload {
     write: &["sh", "-c", "valkey-cli -c SET {} kept | grep OK"],
     read: &["valkey-cli", "--scan"],
     copies: 2,
+    ..FILES
 };
 
 /// Defines `request SUBJECT TEXT`, which prints the response. Parallel ones differ in `$at`.
@@ -132,6 +153,7 @@ const NATS: Workload = Workload {
         done"#
     ),
     copies: 3,
+    ..FILES
 };
 
 const NATS_OF_FIVE: Workload = Workload {
@@ -170,6 +192,7 @@ const RABBITMQ: Workload = Workload {
         "[ $(rabbitmqctl -q list_queues online | grep -c $HOSTNAME) = 2 ] && queue read orders",
     ],
     copies: 3,
+    ..FILES
 };
 
 /// An empty node starts a cluster of its own, as the first ordinal does with the peer discovery for
@@ -198,6 +221,7 @@ const REDIS: Workload = Workload {
     ],
     read: &["sh", "-c", "REDISCLI_AUTH=$REDIS_PASSWORD redis-cli --scan"],
     copies: 3,
+    ..FILES
 };
 
 const SENTINELS: Workload = Workload {
@@ -245,6 +269,7 @@ const POSTGRES: Workload = Workload {
     write: psql!("db-rw", "INSERT INTO written VALUES ({})"),
     read: psql!("127.0.0.1", "SELECT n FROM written"),
     copies: 3,
+    ..FILES
 };
 
 const PATRONI: Workload = Workload {
@@ -282,6 +307,7 @@ const MARIADB: Workload = Workload {
     write: mysql!("maria-rw", "INSERT INTO shop.written VALUES ({})"),
     read: mysql!("127.0.0.1", "SELECT n FROM shop.written"),
     copies: 3,
+    ..FILES
 };
 
 const MYSQL: Workload = Workload {
@@ -321,6 +347,231 @@ const ETCD: Workload = Workload {
         "--print-value-only",
     ],
     copies: 3,
+    ..FILES
+};
+
+/// Runs a script with this connection string.
+macro_rules! mongosh {
+    ($hosts:literal, $script:literal) => {
+        &[
+            "mongosh",
+            "--quiet",
+            concat!("mongodb://root:not-a-secret@", $hosts, "&authSource=admin"),
+            "--eval",
+            $script,
+        ]
+    };
+}
+
+const MONGODB: Workload = Workload {
+    manifest: || {
+        load_image("mongodb:8.0");
+        workload("mongodb")
+    },
+    set: "mongo",
+    setup: mongosh!(
+        "127.0.0.1/shop?w=3",
+        "db.setup.insertOne({a: 1}); if (rs.conf().members.length < 3) quit(1)"
+    ),
+    write: mongosh!(
+        "mongo-1.mongo,mongo-2.mongo/shop?replicaSet=shop&w=majority",
+        "db.written.insertOne({n: {}})"
+    ),
+    read: mongosh!(
+        "127.0.0.1/shop?directConnection=true&readPreference=nearest",
+        "print(db.written.distinct('n').join(' '))"
+    ),
+    ..ETCD
+};
+
+const CASSANDRA: Workload = Workload {
+    manifest: || workload("cassandra"),
+    set: "ca",
+    setup: &[
+        "cqlsh",
+        "-e",
+        "CREATE KEYSPACE IF NOT EXISTS shop WITH replication = {'class': 'SimpleStrategy', \
+         'replication_factor': 3}; CREATE TABLE IF NOT EXISTS shop.written (n int PRIMARY KEY)",
+    ],
+    write: &[
+        "cqlsh",
+        "-e",
+        "CONSISTENCY ALL; INSERT INTO shop.written (n) VALUES ({})",
+    ],
+    read: &["cqlsh", "-e", "CONSISTENCY ONE; SELECT n FROM shop.written"],
+    ..ETCD
+};
+
+/// Sends a request to this node, and passes the response through a filter.
+macro_rules! opensearch {
+    ($request:literal) => {
+        &[
+            "sh",
+            "-c",
+            concat!(
+                "curl -sf -H content-type:application/json localhost:9200/",
+                $request
+            ),
+        ]
+    };
+}
+
+const OPENSEARCH: Workload = Workload {
+    // As in the official chart, each node has all roles, and is one of the initial masters.
+    manifest: || {
+        let all = workload("opensearch");
+        let masters: Vec<&str> = all.split("\n---\n").skip(1).take(2).collect();
+        let changes = [
+            ("replicas: 2", "replicas: 3"),
+            ("value: cluster_manager}", "value: 'cluster_manager,data'}"),
+            (
+                "value: os-master-1",
+                "value: 'os-master-0,os-master-1,os-master-2,'",
+            ),
+        ];
+        edited(&masters.join("\n---\n"), &changes)
+    },
+    set: "os-master",
+    setup: opensearch!(r#"written -XPUT -d '{"settings":{"number_of_replicas":2}}'"#),
+    write: opensearch!(r#"written/_doc/{}?refresh -XPUT -d '{"kept":1}'"#),
+    read: opensearch!(
+        r#"'written/_search?size=99&preference=_only_local' | grep -o '_id":"[0-9]*' | cut -c7-"#
+    ),
+    ..ETCD
+};
+
+const ZOOKEEPER: Workload = Workload {
+    manifest: || workload("zookeeper"),
+    set: "zk",
+    setup: &["zkCli.sh", "ls", "/"],
+    write: &[
+        "sh",
+        "-c",
+        "zkCli.sh create /{} 2>&1 | grep -e Created -e 'already exists'",
+    ],
+    read: &["sh", "-c", "zkCli.sh ls / | tail -n 1 | tr -c 0-9 ' '"],
+    ..ETCD
+};
+
+/// Runs one of Kafka's own tools against this broker.
+macro_rules! kafka {
+    ($tool:literal, $arguments:literal) => {
+        &[
+            "bash",
+            "-c",
+            concat!(
+                "/opt/kafka/bin/kafka-",
+                $tool,
+                ".sh --bootstrap-server 127.0.0.1:9092 ",
+                $arguments
+            ),
+        ]
+    };
+}
+
+const KAFKA_BROKERS: Workload = Workload {
+    // The only controller stays away from the node that fails.
+    manifest: || {
+        let all = workload("kafka");
+        let (before, rest) = all.split_once(",\\\n    1@").expect("three controllers");
+        let (_, after) = rest.split_once('"').expect("the end of their list");
+        let controller =
+            "\n      nodeSelector: {kubernetes.io/hostname: node-2}\n      termination";
+        format!("{before}\"{after}")
+            .replacen("replicas: 3", "replicas: 1", 1)
+            .replacen("replicas: 2", "replicas: 3", 1)
+            .replacen("\n      termination", controller, 1)
+    },
+    set: "kafka-broker",
+    setup: kafka!(
+        "topics",
+        "--create --if-not-exists --topic written --replication-factor 3"
+    ),
+    write: kafka!(
+        "console-producer",
+        "--topic written --sync --producer-property acks=all <<<n{}"
+    ),
+    // Any broker answers for a topic, so the messages are read from the files of this one.
+    read: &[
+        "sh",
+        "-c",
+        "cat /var/lib/kafka/data/written-0/*.log | grep -aoP '[\\x04\\x06]n\\K\\d+(?=\\x00)'",
+    ],
+    ..ETCD
+};
+
+/// As in Bitnami's chart, each controller is also a broker.
+const KAFKA_COMBINED: Workload = Workload {
+    manifest: || {
+        let all = workload("kafka");
+        let controllers: Vec<&str> = all.split("\n---\n").take(4).collect();
+        edited(
+            &controllers.join("\n---\n"),
+            &[(r#"[ "$id" = 2 ]"#, "true")],
+        )
+    },
+    set: "kafka-controller",
+    // This template formats an empty volume with the directory ID that the quorum lists.
+    by_hand: Some(OwnSteps {
+        words: "`remove-controller`",
+        before: &["true"],
+    }),
+    ..KAFKA_BROKERS
+};
+
+const VAULT: Workload = Workload {
+    manifest: || {
+        load_image("vault:2");
+        workload("vault")
+    },
+    set: "vault",
+    prepare: crate::vault::initialise,
+    setup: &["vault", "secrets", "enable", "kv"],
+    write: &["vault", "write", "kv/{}", "value=kept"],
+    // A standby passes each request on, so this one must be a voter.
+    read: &[
+        "sh",
+        "-c",
+        r#"vault operator raft list-peers | grep -q "^$HOSTNAME .* true" && vault list kv"#,
+    ],
+    by_hand: Some(OwnSteps {
+        words: "`vault operator raft remove-peer`",
+        before: &["vault", "operator", "raft", "remove-peer", "vault-2"],
+    }),
+    ..ETCD
+};
+
+/// Sends a PUT to this server.
+macro_rules! s3_put {
+    ($path:literal) => {
+        &[
+            "sh",
+            "-c",
+            concat!(
+                "curl -sSf -X PUT --aws-sigv4 aws:amz:us-east-1:s3 -u root:not-a-secret ",
+                "-H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' 127.0.0.1:9000/",
+                $path
+            ),
+        ]
+    };
+}
+
+const MINIO: Workload = Workload {
+    manifest: || {
+        load_image("minio:2025");
+        workload("minio").replace("replicas: 4", "replicas: 3")
+    },
+    set: "minio",
+    members: 4,
+    setup: s3_put!("written"),
+    write: s3_put!("written/{} --data-binary kept"),
+    read: &["ls", "/data/written"],
+    copies: 4,
+    by_hand: Some(OwnSteps {
+        words: "MinIO heals the new drives",
+        before: &["true"],
+    }),
+    ..FILES
 };
 
 /// No engine, and no other copy.
@@ -336,6 +587,8 @@ const FILES: Workload = Workload {
     write: &["sh", "-c", "echo {} >>/data/written && sync"],
     read: &["sh", "-c", "touch /data/written && cat /data/written"],
     copies: 1,
+    prepare: |_| (),
+    by_hand: None,
 };
 
 fn loses_a_node(workload: &Workload, class: &str, lost: &[u32], object: NodeObject) {
@@ -357,7 +610,10 @@ fn loses_a_node(workload: &Workload, class: &str, lost: &[u32], object: NodeObje
             namespace.until_unscheduled(&workload.pod(*ordinal));
         }
     }
-    let typed = namespace.outlast_node(workload.set);
+    let typed = match &workload.by_hand {
+        Some(steps) => workload.replace_by_hand(&namespace, steps, &workload.pod(lost[0])),
+        None => namespace.outlast_node(workload.set),
+    };
 
     workload.write(&namespace, 12..24);
     workload.until_all_have(&namespace, 0..24);
@@ -401,8 +657,24 @@ impl Workload {
             let pod = format!("pod/{}", self.pod(ordinal));
             namespace.until_field(&pod, "{.status.phase}", "Running");
         }
+        (self.prepare)(namespace);
         self.until_success(namespace, self.setup);
         namespace.wait_for_ready_pods(self.set, self.members);
+    }
+
+    /// Follows the engine's own steps, which `status` gives where `rebuild` is refused.
+    fn replace_by_hand(&self, namespace: &Namespace, steps: &OwnSteps, pod: &str) -> Vec<String> {
+        namespace.until(self.set, steps.words, |report| {
+            report["findings"].to_string().contains(steps.words)
+        });
+        namespace.screen(self.set);
+        namespace.refuses(&["rebuild", pod], &["if its node is off for good"]);
+        self.until_success(namespace, steps.before);
+        let claim = format!("pvc/data-{pod}");
+        namespace.kubectl(&["delete", &claim, "--wait=false"]).ok();
+        namespace.kubectl(&["delete", "pod", pod, "--force"]).ok();
+        namespace.wait_for_ready_pods(self.set, self.members);
+        vec![steps.words.to_owned()]
     }
 
     fn exec(&self, namespace: &Namespace, ordinal: u32, command: &[&str]) -> CommandResult {

@@ -21,6 +21,12 @@ pub(crate) fn start() -> Namespace {
     load_image("vault:2");
     let namespace = Namespace::new("vault");
     namespace.apply(&workload("vault"));
+    initialise(&namespace);
+    namespace
+}
+
+/// Creates the keys, with which each server then unseals itself.
+pub(crate) fn initialise(namespace: &Namespace) {
     let keys: Value = eventually("an initialised server", || {
         let result = namespace.exec(
             "vault-0",
@@ -43,7 +49,6 @@ pub(crate) fn start() -> Namespace {
     namespace
         .kubectl(&["annotate", "pods", "--all", "keys=created"])
         .ok();
-    namespace
 }
 
 #[test]

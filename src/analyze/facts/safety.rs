@@ -441,8 +441,8 @@ impl SafetyCheck<'_, '_> {
         (pdb.observed && is_own).then_some(pdb)
     }
 
-    /// Without roles, a quorum of ready pods is required, but only a PDB can tell that the member
-    /// is safe to stop.
+    /// Without roles, a quorum of ready pods is required, but only a PDB, or a program that needs
+    /// no quorum, can tell that the member is safe to stop.
     fn check_ready_quorum(
         &self,
         ordinal: &OrdinalContext<'_>,
@@ -455,8 +455,12 @@ impl SafetyCheck<'_, '_> {
         let replicas = i64::from(self.context.workload.replicas);
         let has_spare = pdb.is_some_and(|pdb| i64::from(pdb.desired_healthy) < replicas);
         let is_only_absence = has_spare && remaining + 1 >= desired;
+        let is_independent = relies_on_pdb(self.database, self.context, self.engine)
+            && engines::has_independent_members(self.context.workload);
         if remaining == 0 {
             found.push(self.shortage(Rule::LastCopy.transient("no other member is ready")));
+        } else if is_independent {
+            return;
         } else if remaining * 2 <= desired && !self.context.lacks_pods() && !is_only_absence {
             let mut reason = format!("only {remaining} of {desired} members would remain ready");
             if !self.topology.has_manual_roles() {
@@ -487,7 +491,7 @@ impl SafetyCheck<'_, '_> {
     }
 }
 
-/// Whether a PDB is the only possible evidence that the other members work without one.
+/// Whether no role can show that the other members work without one.
 pub(crate) fn relies_on_pdb(
     database: &DatabaseContext<'_>,
     context: &SetContext<'_>,

@@ -266,6 +266,46 @@ fn a_pdb_speaks_only_for_its_own_members_that_show_no_roles() {
 }
 
 #[test]
+fn a_role_in_another_statefulset_of_the_database_outweighs_a_pdb() {
+    use crate::analyze::facts::context::DatabaseContext;
+    use crate::analyze::facts::index::Index;
+    use crate::analyze::facts::safety::relies_on_pdb;
+    use crate::analyze::tests::build::{mk_pod, mk_set};
+
+    let relies_beside = |pairs: &[(&str, &str)]| {
+        let mut snapshot = TestCluster::healthy().snapshot;
+        snapshot.workloads.push(mk_set("other", 1));
+        let mut pod = mk_pod("other", 0, "node-1");
+        pod.meta.labels.extend(labels(pairs));
+        snapshot.pods.push(pod);
+        let index = Index::new(&snapshot);
+        let database = DatabaseContext::new(&index, &Vec::from_iter(&snapshot.workloads));
+        relies_on_pdb(&database, &database.sets[0], "generic")
+    };
+    assert!(relies_beside(&[]));
+    assert!(!relies_beside(&[("role", "primary")]));
+}
+
+#[test]
+fn a_member_of_prometheus_needs_one_other_that_is_ready() {
+    let safe = |image: &str, down: &[usize]| {
+        let cluster = TestCluster::with(|cluster| {
+            cluster.without_roles();
+            cluster.snapshot.pdbs.clear();
+            image.clone_into(&mut cluster.set().template.containers[0].image);
+            for ordinal in down {
+                cluster.not_ready(*ordinal);
+            }
+        });
+        cluster.safe(0)
+    };
+    let prometheus = "quay.io/prometheus/prometheus:v3.5.0";
+    assert_eq!(safe(prometheus, &[2]), "yes");
+    assert!(safe(prometheus, &[1, 2]).starts_with("no lastCopy"));
+    assert!(safe("qdrant/qdrant:v1", &[2]).starts_with("no quorum"));
+}
+
+#[test]
 fn no_printed_command_creates_the_pdb_that_would_count_as_evidence() {
     let command_with = |change: Change| {
         let cluster = TestCluster::with(|cluster| {

@@ -55,7 +55,11 @@ pub(super) const ENGINE: Engine = Engine {
     leader_transfer: LeaderTransfer::Manual(
         "each range has its own leaseholder: `cockroach node drain ID` moves those of a node",
     ),
-    resync: Resync::Never("replication to an empty CockroachDB node has not been tested"),
+    resync: Resync::Manual {
+        why: "no plan replaces a node of CockroachDB",
+        steps: "run `cockroach node decommission` with its ID, and delete its PVC and its pod; \
+                it joins as a new node",
+    },
     role_probes: &[ID],
     operations: removal::OPERATIONS,
     fixed_settings: FixedSettings {

@@ -62,7 +62,10 @@ pub(super) const ENGINE: Engine = Engine {
     leader_transfer: LeaderTransfer::Manual(
         "to move the leader anyway, run `consul operator raft transfer-leader` in a server's pod",
     ),
-    resync: Resync::Never("resyncing an empty Consul server has not been tested"),
+    resync: Resync::Manual {
+        why: "no plan replaces a server of Consul",
+        steps: "run `consul force-leave -prune` with its name, and delete its PVC and its pod",
+    },
     role_probes: &[ID],
     operations: OPERATIONS,
     addition: AdditionMethod::by_template_or("consul join"),

@@ -11,6 +11,7 @@ mod node;
 mod objections;
 mod operations;
 mod removal;
+mod replacement;
 mod shards;
 mod topology;
 mod watermark;
@@ -76,11 +77,7 @@ pub(super) const ENGINE: Engine = Engine {
         maintenance: maintenance::prepare_maintenance,
         ..Restart::PLAIN
     },
-    resync: Resync::Planned(|_, _| {
-        crate::engine_api::Rebuild::by_template(
-            "starts a new cluster if only it is in the initial master nodes",
-        )
-    }),
+    resync: Resync::Verified(replacement::rebuild),
     // The master decides which shards of an old volume are still of use.
     addition: AdditionMethod::planned(|answers, _| {
         Addition::by_discovery(answers, OldVolume::CatchesUp)

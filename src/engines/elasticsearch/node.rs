@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
+use super::replacement::Bootstrap;
 use crate::engine_api::script::probe_argv;
 use crate::engine_api::{ClusterProbe, answer};
 use crate::model::{ContainerName, Known, Pod, Probe, ProbeOutput};
@@ -71,6 +72,8 @@ pub(super) struct NodeResponse {
     pub(super) state: Known<State>,
     /// Statistics of the node.
     pub(super) stats: Known<Stats>,
+    /// The settings with which the node would form a cluster on an empty volume.
+    pub(super) bootstrap: Known<Bootstrap>,
     /// Cluster health, as the master reports it.
     pub(super) health: Known<Health>,
     /// The nodes of the cluster.
@@ -327,6 +330,7 @@ impl NodeResponse {
             root: document(part("root"))?,
             state: known(part("state")),
             stats: known(part("stats")),
+            bootstrap: known(part("bootstrap")),
             health: known(part("health")),
             nodes: known(part("nodes")),
             shards: Known::or_unknown(part("shards").map(str::to_owned), "no response"),

@@ -50,5 +50,6 @@ else
   # Available immediately, even without an elected master.
   print_section state '/_cluster/state/master_node,metadata?local=true&filter_path=cluster_uuid,master_node,metadata.cluster_coordination,metadata.indices.*.settings.index.auto_expand_replicas'
   print_section stats '/_nodes/_local/stats/http?filter_path=nodes.*.name,nodes.*.roles,nodes.*.http.current_open'
+  print_section bootstrap '/_nodes/_local/settings?filter_path=nodes.*.name,nodes.*.settings.cluster.initial_*_nodes'
 fi
 echo end

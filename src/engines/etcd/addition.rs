@@ -13,6 +13,7 @@ use super::status::{ListedMember, hex, host};
 use super::topology::{member_list, read_pods};
 use crate::engine_api::condition::{Condition, WithId};
 use crate::engine_api::operation::Definition;
+use crate::engine_api::rebuild::still_works;
 use crate::engine_api::removal::{no_resync, observed_undo, passes_if};
 use crate::engine_api::{
     Addition, AdditionRequest, HelperTask, MemberServer, OldVolume, ProbeAnswers, Rebuild,
@@ -272,11 +273,7 @@ pub(super) fn rebuild(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) 
             .serving()
             .any(|one| one.pod == *request.name)
         {
-            let objection = no_resync(format!(
-                "{} works, and would have to leave the cluster first",
-                request.name
-            ));
-            return Err(objection.fix("`migrate` moves it with its data"));
+            return Err(still_works(request.name, &request.workload.meta.namespace));
         }
         let before = member
             .listed()

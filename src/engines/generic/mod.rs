@@ -264,6 +264,17 @@ pub fn shows_role(workload: &Workload, pod: &Pod) -> bool {
     workload.meta.annotations.contains_key(hooks::ROLE) || role_label(pod).is_some()
 }
 
+/// Images of servers that are made highly available by running several, with no vote among them.
+/// <https://prometheus.io/docs/introduction/faq/#can-prometheus-be-made-highly-available>
+/// <https://docs.victoriametrics.com/victoriametrics/single-server-victoriametrics/#high-availability>
+const INDEPENDENT_IMAGES: [&str; 3] = ["alertmanager", "prometheus", "victoria-metrics"];
+
+/// Whether each member is known to serve without the others.
+pub fn has_independent_members(workload: &Workload) -> bool {
+    let server = workload.template.containers.first();
+    server.is_some_and(|server| INDEPENDENT_IMAGES.contains(&server.image_base()))
+}
+
 /// The name and the value of the label that has the role of a pod.
 fn role_label(pod: &Pod) -> Option<(&'static str, &String)> {
     ROLE_LABELS

@@ -64,7 +64,11 @@ pub(super) const ENGINE: Engine = Engine {
         "none is needed before a restart: a broker that stops hands over its partitions as fast by \
          itself",
     ),
-    resync: Resync::Planned(crate::engine_api::rebuild::unless_voter),
+    resync: Resync::Verified(|answers, request| {
+        let steps = "delete its PVC and its pod; in a dynamic quorum, run `remove-controller` of \
+                     kafka-metadata-quorum.sh before that, and `add-controller` after it";
+        crate::engine_api::rebuild::unless_voter(answers, request, steps)
+    }),
     is_verified: true,
     role_probes: &[answers::SERVER, answers::TOPICS.id],
     operations: Operations {

@@ -133,6 +133,8 @@ fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topolog
         topology
             .findings
             .extend(no_leader(workload, &api_states, cluster));
+        topology.automatic_failover =
+            cluster.and_then(|cluster| automatic_failover(cluster, &probed_pods, &api_states));
     }
     topology
         .findings
@@ -267,6 +269,32 @@ fn findings(
         .chain(unlisted)
         .chain(unresponsive)
         .collect()
+}
+
+/// When the replicas elect a new leader, if the present one does not respond and still has its key.
+fn automatic_failover(
+    cluster: &ClusterView,
+    probed_pods: &ProbedPods<'_>,
+    api_states: &[Result<ApiState, String>],
+) -> Option<String> {
+    let states = || api_states.iter().flatten();
+    let responds = |listed: &ClusterMember| {
+        let mut pods = probed_pods.iter().zip(api_states);
+        pods.any(|(probed, state)| state.is_ok() && is_listed_as(probed, listed))
+    };
+    let leader = cluster.members.iter().find(|listed| listed.is_leader())?;
+    let mut members = cluster.members.iter();
+    let has_candidate = members.any(|listed| responds(listed) && !listed.is_nofailover());
+    if responds(leader) || !has_candidate || states().any(ApiState::is_paused) {
+        return None;
+    }
+    let within = states()
+        .find_map(|state| state.ttl)
+        .map_or_default(|ttl| format!(", within {}", crate::phrase::duration(ttl)));
+    Some(format!(
+        "if {} is down, Patroni elects a new leader by itself when its key expires{within}",
+        identifier(&leader.name)
+    ))
 }
 
 /// A cluster whose leader key has expired, with the reason why no member takes it.

@@ -1,4 +1,11 @@
-# Prints two lines, each after its keyword: the state of the member and that of the cluster. Read-only.
+# Prints a line for each keyword: the state of the member, that of the cluster, and the life of the leader key. Read-only.
 printf 'patroni %s\n' "$member_state"
 body=$(fetch "$base/cluster")
-case "$body" in '{'*) printf 'cluster %s\n' "$body" ;; esac
+case "$body" in '{'*) printf 'cluster %s\n' "$body" ;; *) exit 0 ;; esac
+# The rest of the configuration may have passwords.
+body=$(fetch "$base/config") || true
+case "$body" in
+  *'"ttl": '[1-9]*) ttl=${body#*'"ttl": '} && printf 'ttl %s\n' "${ttl%%[!0-9]*}" ;;
+  '{'*'"ttl"'*) ;;
+  '{'*) echo 'ttl 30' ;;
+esac

@@ -32,6 +32,8 @@ pub(super) struct ApiState {
     /// The cluster as stored in the DCS: up to `ttl` (30 s) old, so a dead member can still look
     /// healthy. `None` while the DCS does not respond.
     pub(super) cluster: Option<ClusterView>,
+    /// The seconds for which the leader key outlasts its last renewal.
+    pub(super) ttl: Option<u64>,
 }
 
 /// The response to `GET /patroni`, without unused fields.
@@ -131,14 +133,19 @@ impl ClusterMember {
 }
 
 impl ApiState {
-    /// Reads the output of one pod; anything but the two complete documents is an error.
+    /// Reads the output of one pod; anything but complete documents is an error.
     pub(super) fn read(outputs: &[&ProbeOutput], pod: &Pod) -> Result<Self, String> {
         let mut lines = answer::stdout_of(outputs, pod, ID)?.lines();
         let status = parse_document(lines.next(), "patroni ")?.ok_or("empty output")?;
         let cluster = parse_document(lines.next(), "cluster ")?;
+        let ttl = parse_document(lines.next(), "ttl ")?;
         match lines.next() {
-            None => Ok(Self { status, cluster }),
-            Some(_) => Err("unexpected output: more than two lines".to_owned()),
+            None => Ok(Self {
+                status,
+                cluster,
+                ttl,
+            }),
+            Some(_) => Err("unexpected output: more than three lines".to_owned()),
         }
     }
 

@@ -183,6 +183,22 @@ fn a_dead_member_is_unknown_although_patroni_lists_it_as_running() {
 }
 
 #[test]
+fn the_election_is_announced_while_a_silent_leader_has_its_key() {
+    let status = recorded("patroni/4/died-pg-1.rest.txt");
+    let announced = |status: &str| {
+        let outputs = [probe_stdout("pg-1", "patroni", status)];
+        read(&ENGINE, &pods(), &outputs).automatic_failover
+    };
+    assert_eq!(
+        announced(&format!("{}\nttl 45\n", status.trim_end())).unwrap(),
+        "if pg-0 is down, Patroni elects a new leader by itself when its key expires, within 45s"
+    );
+    let paused = status.replace(r#""scope": "demo"}"#, r#""pause": true}"#);
+    assert_eq!(announced(&paused), None);
+    assert_eq!(scene("died", &["pg-0", "pg-1"]).automatic_failover, None);
+}
+
+#[test]
 fn a_paused_cluster_is_a_finding() {
     let topology = with_cluster("cluster-paused");
     let message = "Patroni is paused on statefulset/db";

@@ -7,6 +7,7 @@ use super::answers::{NodeReport, ProbedPods, Queue, read_pods};
 use super::removal::{ADMIT, REPLICATION_TIMEOUT, forget_down, grow, is_serving};
 use super::topology::has_several_clusters;
 use crate::engine_api::answer::identifier;
+use crate::engine_api::rebuild::still_works;
 use crate::engine_api::removal::{ClusterAdmin, no_resync};
 use crate::engine_api::{ProbeAnswers, Rebuild, RebuildRequest};
 use crate::model::{Objection, PodName, Rule, Verdict};
@@ -23,9 +24,9 @@ struct LostNode<'a> {
 impl<'a> LostNode<'a> {
     /// Fails unless the other nodes can go on without the node of this member.
     fn of(probed_pods: &'a ProbedPods<'_>, member: &PodName) -> Result<Self, Objection> {
-        if probed_pods.answer_of(member.as_str()).is_ok() {
-            let reason = format!("{member} works, and would have to leave the cluster first");
-            return Err(no_resync(reason).fix("`migrate` moves it with its data"));
+        let own = probed_pods.iter().find(|one| one.pod.name() == *member);
+        if let Some(own) = own.filter(|own| own.server.is_ok()) {
+            return Err(still_works(member, &own.pod.meta.namespace));
         }
         if has_several_clusters(probed_pods) {
             return Err(Rule::CopyKept.permanent("the other nodes are not in one cluster"));

@@ -56,7 +56,10 @@ pub(super) const ENGINE: Engine = Engine {
     conditions: &[judge::<WithId<removal::ServerState>>],
     leader_transfer: LeaderTransfer::OfShards(transfer::lead_shards),
     is_verified: true,
-    resync: Resync::Never("a server with an empty volume joins as a new server without replicas"),
+    resync: Resync::Manual {
+        why: "a server with an empty volume joins as a new server without replicas",
+        steps: "delete its PVC and its pod, and `reconfigure()` each table that had a replica on it",
+    },
     role_probes: &[ID],
     operations: removal::OPERATIONS,
     peer_ports: &[29015],

@@ -62,7 +62,11 @@ pub(super) const ENGINE: Engine = Engine {
          master_leader_stepdown` moves the leader of the masters, `yb-admin \
          change_leader_blacklist ADD HOST:9100` moves the tablet leaders off a server",
     ),
-    resync: Resync::Never("a YugabyteDB server with an empty volume has not been tested"),
+    resync: Resync::Manual {
+        why: "no plan replaces a server of YugabyteDB",
+        steps: "delete its PVCs and its pod; for a master, then replace its entry with \
+                `yb-admin change_master_config`",
+    },
     role_probes: &[ID],
     operations: removal::OPERATIONS,
     peer_ports: &[7100, 9100],

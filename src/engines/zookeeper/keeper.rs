@@ -71,9 +71,10 @@ pub(in crate::engines) const KEEPER: Engine = Engine {
     leader_transfer: LeaderTransfer::Manual(
         "to change the leader anyway, send `rqld` to the server that should become the leader",
     ),
-    resync: Resync::Never(
-        "a server with an empty volume could elect a leader that lacks committed transactions",
-    ),
+    resync: Resync::Manual {
+        why: "a server with an empty volume could elect a leader that lacks committed transactions",
+        steps: "remove it from `raft_configuration`, delete its PVC and its pod, and add it again",
+    },
     role_probes: &[ID],
     quorum_ports: &[9234, 9444],
     addition: AdditionMethod::by_template_or("reconfig add"),

@@ -18,8 +18,10 @@ pub(super) use keeper::KEEPER;
 
 use crate::engine_api::condition::{WithId, judge};
 use crate::engine_api::fingerprint::Fingerprint;
+use crate::engine_api::rebuild::still_works;
 use crate::engine_api::{
-    AdditionMethod, Engine, FixedSettings, LeaderTransfer, RemovalMethod, Resync,
+    AdditionMethod, Engine, FixedSettings, LeaderTransfer, ProbeAnswers, Rebuild, RebuildRequest,
+    RemovalMethod, Resync,
 };
 
 /// How a workload is recognised as ZooKeeper. Port 2181 alone could also be ClickHouse Keeper.
@@ -60,9 +62,7 @@ pub(super) const ENGINE: Engine = Engine {
     leader_transfer: LeaderTransfer::Manual(
         "none is needed before a restart: the others elect a new leader when it stops",
     ),
-    resync: Resync::Never(
-        "a server with an empty volume could elect a leader that lacks committed transactions",
-    ),
+    resync: Resync::Verified(rebuild),
     is_verified: true,
     role_probes: &[server::ID],
     quorum_ports: &[3888],
@@ -72,3 +72,14 @@ pub(super) const ENGINE: Engine = Engine {
     peer_ports: &[2888, 3888],
     ..Engine::UNKNOWN
 };
+
+/// A server that is down returns empty, and gets a snapshot from the leader. One that works may be
+/// the only follower with the latest transactions, and could then elect a leader that lacks them.
+/// <https://zookeeper.apache.org/doc/current/zookeeperAdmin.html#sc_troubleshooting>
+fn rebuild(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Rebuild {
+    let mut serving = answers.topology.serving();
+    if serving.any(|server| server.pod == *request.name) {
+        return Rebuild::refused(still_works(request.name, &request.workload.meta.namespace));
+    }
+    Rebuild::default()
+}

@@ -10,11 +10,11 @@ use super::StageProgress;
 use super::labels::label_claim;
 use super::replacement::replacement_claim;
 use crate::cluster::{Cluster, ClusterError, Confined, Pvc, RequestMode, Stored};
+use crate::model::parse_bytes;
 use crate::model::{HELPER_LABEL, Namespace, is_name};
 use crate::phrase::{Quote, quantity, text};
 use crate::plan::{ObjectRef, Plan, RunId, WorkloadRef, restored_claim};
 use crate::planner::adopt::FoundSource;
-use crate::wire::parse_bytes;
 
 const GROUP: &str = "snapshot.storage.k8s.io";
 const API_VERSION: &str = "snapshot.storage.k8s.io/v1";

@@ -1,8 +1,7 @@
 //! The steps that keep a member down beyond the end of a run.
 
-use super::objections::check_other_copies;
-use super::{access, clients};
-use crate::model::{Objection, PodName, Resource, Rule, Verdict};
+use super::access;
+use crate::model::{Objection, PodName, Resource, Rule};
 use crate::phrase::{kubectl, text};
 use crate::plan::{AppliedWhen, BoundVolume, Effect, Step, Timeout, Undo};
 use crate::planner::Situation;
@@ -55,13 +54,6 @@ pub(crate) fn check_volume_exists(
             claim.meta.name
         ))
         .requirement(format!("{member} needs a volume"));
-
-    // A rebuild would be refused.
-    if check_other_copies(situation, member).is_some()
-        || clients::no_writes_routed(situation, member) != Verdict::Passes
-    {
-        return Some(objection);
-    }
 
     let rebuild = kubectl(
         "stateful rebuild {} -n {}",

@@ -56,10 +56,10 @@ pub(crate) async fn run(runner: Runner<'_>, name: &Name, given: Request) -> Resu
     let plan_rebinding = async || {
         let snapshot = reader.read().await?;
         let (id, now) = runner.stamp();
-        let planned = rebind_terminating(&reader.situation(&snapshot)?, request, id, now);
-        planned
+        let situation = reader.situation(&snapshot)?;
+        rebind_terminating(&situation, request, id, now)
             .transpose()
-            .map_err(|refusal| runner.refusal_failure(&refusal))
+            .map_err(|refusal| runner.refused(refusal, &situation))
     };
     runner.ensure_no_unfinished_run(&journals, None).await?;
     if Box::pin(plan_rebinding()).await?.is_some() {
@@ -80,7 +80,7 @@ pub(crate) async fn run(runner: Runner<'_>, name: &Name, given: Request) -> Resu
         let plan = Planning::new(&situation, request, &found)
             .and_then(|planning| planning.inspection(id, now));
         inspected.replace(Some(found));
-        plan.map_err(|refusal| runner.refusal_failure(&refusal))
+        plan.map_err(|refusal| runner.refused(refusal, &situation))
     };
     let without_snapshots = Settings {
         snapshot: false,
@@ -116,7 +116,7 @@ pub(crate) async fn run(runner: Runner<'_>, name: &Name, given: Request) -> Resu
         let (id, now) = runner.stamp();
         Planning::new(&situation, request, &found)
             .and_then(|planning| planning.adoption(&reports, id, now))
-            .map_err(|refusal| runner.refusal_failure(&refusal))
+            .map_err(|refusal| runner.refused(refusal, &situation))
     };
     let done = Box::pin(runner.plan_and_run(journals, plan_adoption)).await?;
 

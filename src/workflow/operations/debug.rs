@@ -45,7 +45,7 @@ pub(crate) async fn run(runner: Runner<'_>, name: &Name, given: &Request) -> Res
         let (id, now) = runner.stamp();
         let situation = reader.situation(snapshot)?;
         debug::plan(&situation, &member, request, id, now)
-            .map_err(|refusal| runner.refusal_failure(&refusal))
+            .map_err(|refusal| runner.refused(refusal, &situation))
     };
     let mut request = DebugRequest {
         image: given.image.clone(),

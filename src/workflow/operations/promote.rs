@@ -132,7 +132,7 @@ async fn promote_in(runner: Runner<'_>, target: &Target, given: Request) -> Resu
         context.ui.status(automatic);
     }
     let choice = choose_method(&situation, requested, request)
-        .map_err(|refusal| runner.refusal_failure(&refusal))?;
+        .map_err(|refusal| runner.refused(refusal, &situation))?;
     match choice {
         Choice::NothingToDo(why) => {
             context.nothing_to_do(&why);
@@ -273,7 +273,7 @@ impl Promotion<'_> {
             if shown.replace(table.clone()) != table {
                 ui.print_stderr(&format!("{table}\n"));
             }
-            plan.map_err(|refusal| runner.refusal_failure(&refusal))
+            plan.map_err(|refusal| runner.refused(refusal, &situation))
         };
 
         let journals = runner.journals(workload.clone()).await;
@@ -330,9 +330,9 @@ impl Promotion<'_> {
         chosen: &Method<'_>,
         requested: Option<&PodName>,
     ) -> Result<Plan, Failure> {
-        let refused = |refusal| self.runner.refusal_failure(&refusal);
         let snapshot = self.read().await?;
         let situation = self.situation(&snapshot)?;
+        let refused = |refusal| self.runner.refused(refusal, &situation);
         let method = match choose_method(&situation, requested, self.request).map_err(refused)? {
             Choice::Method(method) if discriminant(&method) == discriminant(chosen) => method,
             Choice::Method(_) | Choice::DependsOnCandidate | Choice::NothingToDo(_) => {
@@ -385,7 +385,7 @@ impl Promotion<'_> {
 
         let found = candidates(situation, request)
             .map_err(|refusal| refusal.with_candidate(situation, requested, request))
-            .map_err(|refusal| self.runner.refusal_failure(&refusal))?;
+            .map_err(|refusal| self.runner.refused(refusal, situation))?;
         let eligible: Vec<&Candidate> = found
             .iter()
             .filter(|candidate| candidate.is_eligible())

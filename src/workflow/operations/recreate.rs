@@ -247,7 +247,7 @@ impl Job<'_> {
             unverified: settings.unverified,
         };
         let decision = planner::decide(situation, &request)
-            .map_err(|refusal| self.runner.refusal_failure(&refusal))?;
+            .map_err(|refusal| self.runner.refused(refusal, situation))?;
         let change = SetChange::Fields(Box::new(decision.change.clone()));
         let recreation = recreate::read(cluster, workload, change).await?;
 

@@ -91,7 +91,7 @@ pub(crate) async fn containers(
         };
         let (id, now) = runner.stamp();
         resize_containers(&situation, &request, &sizes, id, now)
-            .map_err(|refusal| runner.refusal_failure(&refusal))
+            .map_err(|refusal| runner.refused(refusal, &situation))
     };
     let build_plan = async || runner.plan_or_all_obstacles(&plan_with).await;
     runner

@@ -243,7 +243,7 @@ async fn plan_up(
         if !settings.unverified && !engine.addition.is_verified {
             refusal.objections.push(unverified_objection(engine));
         }
-        runner.refusal_failure(&refusal)
+        runner.refused(refusal, &situation)
     })
 }
 

@@ -17,6 +17,7 @@ use crate::model::{Objection, Pod, Snapshot};
 use crate::phrase::{self, Text, text};
 use crate::plan::{Event, Goal, JournalEvent, Plan, RouteStage, Run};
 use crate::planner::{Refusal, Situation};
+use crate::suggestions;
 use crate::terminal::{Progress, Written};
 use crate::view::{Screen, event, plan, refusal, restart};
 use crate::workflow::settings::Queries;
@@ -302,9 +303,16 @@ impl Runner<'_> {
         Ok(())
     }
 
+    /// The failure for a refusal of the planner, whose fixes are planned in the same situation.
+    pub(crate) fn refused(&self, mut refusal: Refusal, situation: &Situation<'_>) -> Failure {
+        suggestions::check_fixes(situation, &mut refusal.objections);
+        self.refusal_failure(&refusal)
+    }
+
     /// The same, with the flag that an engine needs which was never tested.
     pub(crate) fn refuse(&self, refusal: Refusal, situation: &Situation<'_>) -> Failure {
-        self.refusal_failure(&refusal.with_untested_engine(situation, self.settings.unverified))
+        let refusal = refusal.with_untested_engine(situation, self.settings.unverified);
+        self.refused(refusal, situation)
     }
 
     pub(super) fn with_reasons(&self, failure: Failure, objections: Vec<Objection>) -> Failure {

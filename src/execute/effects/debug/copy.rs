@@ -15,11 +15,11 @@ use crate::execute::effects::migrate::VOLUMES_DIR;
 use crate::execute::effects::mover::{Mover, Session, SessionError, Transfer, read_program};
 use crate::execute::effects::replacement::replacement_claim;
 use crate::execute::effects::{StageProgress, helper, ownership, remove, volume_snapshots};
+use crate::model::parse_bytes;
 use crate::model::{Measure, SAVED_LABEL, SavedState, saved_claim_name};
 use crate::phrase::{Quote, Text, kubectl, quantity, text};
 use crate::plan::{DebugStage, ObjectRef};
 use crate::terminal::Ui;
-use crate::wire::parse_bytes;
 
 /// The annotation of a copy with its own uid. A PVC that was created again from its manifest has
 /// the labels, but not the files.

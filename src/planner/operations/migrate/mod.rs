@@ -134,7 +134,7 @@ pub fn migrate(
     }
     let member = MemberVolumes::for_request(situation, pod_name, request)
         .map_err(|objection| refused(vec![objection]))?;
-    let objections = strategy::objections(&member, request.strategy);
+    let objections = strategy::objections(situation, &member, request.strategy);
     if !objections.is_empty() {
         return Err(refused(objections));
     }

@@ -83,7 +83,7 @@ pub(super) fn objections(
     }
     if !move_kind.node_off {
         if !member.node.is_ready() {
-            objections.push(target::source_not_ready(member));
+            objections.push(target::source_not_ready(situation, member));
         }
         // A pod without a node is deleted, not evicted.
         if !member.is_pending() {

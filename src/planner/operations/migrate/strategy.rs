@@ -2,10 +2,16 @@
 
 use super::{MemberVolume, MemberVolumes};
 use crate::model::{Objection, Rule};
+use crate::phrase::{kubectl, text};
 use crate::plan::Strategy;
+use crate::planner::Situation;
 
 /// Refuses if a volume does not support the strategy.
-pub(super) fn objections(member: &MemberVolumes<'_>, strategy: Strategy) -> Vec<Objection> {
+pub(super) fn objections(
+    situation: &Situation<'_>,
+    member: &MemberVolumes<'_>,
+    strategy: Strategy,
+) -> Vec<Objection> {
     let name = |volume: &MemberVolume<'_>| {
         format!(
             "pv/{} of pvc/{}",
@@ -26,12 +32,16 @@ pub(super) fn objections(member: &MemberVolumes<'_>, strategy: Strategy) -> Vec<
             member.copied().map(refuse).collect()
         }
         Strategy::Copy | Strategy::Offline | Strategy::Rebuild => {
+            let migrate = kubectl(
+                "stateful migrate {} -n {}",
+                &[&member.row.pod, situation.namespace()],
+            );
             let refuse = |member_volume: &MemberVolume<'_>| {
                 let reason = format!("{} is not pinned to a node", name(member_volume));
                 Rule::Unsupported
                     .permanent(reason)
                     .requirement("only volumes pinned to a node can be copied or rebuilt")
-                    .fix("`migrate` without --strategy reattaches it")
+                    .fix(text!("reattach it instead: {}", migrate))
             };
             member.reattached().map(refuse).collect()
         }

@@ -163,7 +163,7 @@ pub(super) fn source_objections(member: &MemberVolumes<'_>) -> Vec<Objection> {
 }
 
 /// Refuses to migrate volumes that are pinned to a node that is not ready.
-pub(super) fn source_not_ready(member: &MemberVolumes<'_>) -> Objection {
+pub(super) fn source_not_ready(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Objection {
     let name = &member.node.meta.name;
     let pinned: Vec<String> = member
         .copied()
@@ -180,10 +180,15 @@ pub(super) fn source_not_ready(member: &MemberVolumes<'_>) -> Objection {
     };
     let rule = "a volume can be copied only while its node runs, and only its kubelet can confirm \
                 that a pod has stopped";
+    let rebuild = kubectl(
+        "stateful rebuild {} -n {}",
+        &[&member.row.pod, situation.namespace()],
+    );
     Rule::Node
         .transient(format!("node/{name} is NotReady{pinned_note}"))
         .requirement(rule)
-        .fix(format!(
-            "bring {name} back; if its disk is lost, `rebuild` gives the member a new volume"
+        .fix(text!(
+            "bring {name} back; if its disk is lost, give the member a new volume: {}",
+            rebuild
         ))
 }

@@ -123,7 +123,7 @@ async fn clean(runner: Runner<'_>, set: &Workload, selection: Cleanup) -> Result
 
         let accepted = accept(&request.overrides, lost_sources)?;
         let plan = planner::cleanup(&situation, &request, id, now)
-            .map_err(|refusal| runner.refusal_failure(&refusal))?;
+            .map_err(|refusal| runner.refused(refusal, &situation))?;
         Ok(plan.accepting(accepted))
     };
 

@@ -150,14 +150,16 @@ impl Rolling<'_> {
         Ok(false)
     }
 
-    async fn with_all_obstacles(&self, mut refusal: Refusal, snapshot: &Snapshot) -> Failure {
+    async fn with_all_obstacles(&self, refusal: Refusal, snapshot: &Snapshot) -> Failure {
         let runner = self.runner;
-        // An expansion may restart no member.
-        if self.restart.rolling.kind != RestartKind::Expansion
-            && let Ok(situation) = self.reader.situation(snapshot)
-        {
-            refusal = refusal.with_untested_engine(&situation, runner.settings.unverified);
-        }
+        let refused = match self.reader.situation(snapshot) {
+            // An expansion may restart no member.
+            Ok(situation) if self.restart.rolling.kind == RestartKind::Expansion => {
+                runner.refused(refusal, &situation)
+            }
+            Ok(situation) => runner.refuse(refusal, &situation),
+            Err(_) => runner.refusal_failure(&refusal),
+        };
 
         let plans_with = async |overrides: Overrides| -> Option<Vec<Plan>> {
             let rolling = self.with_overrides(overrides);
@@ -169,7 +171,6 @@ impl Rolling<'_> {
                 .ok()?;
             Some(outline.plans().cloned().collect())
         };
-        let refused = runner.refusal_failure(&refusal);
         runner.with_preflight_obstacles(refused, plans_with).await
     }
 

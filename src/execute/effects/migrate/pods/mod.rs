@@ -11,8 +11,8 @@ use crate::execute::effects::pod_template::{
     self, Origin, Purpose, SCHEDULING_FIELDS, security_context,
 };
 use crate::execute::effects::{elements, pick};
+use crate::model::parse_bytes;
 use crate::plan::{Relocation, RunId};
-use crate::wire::parse_bytes;
 
 /// The directory for the mover and its index.
 pub(in crate::execute::effects) const WORK_DIR: &str = "/kubectl-stateful/work";
