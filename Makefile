@@ -17,11 +17,10 @@ root:
 packages: ## install what building and testing need (Debian, as root)
 	@tests/packages all
 
-build: ## the plugin, target/release/kubectl-stateful, and beside it the mover that `migrate` copies into pods
+build: ## the plugin, target/release/kubectl-stateful
 	@cargo build --locked --release
-	scripts/mover
 
-install: ## the plugin, its mover and completion: through krew if you have it, or else into ~/.local/bin; PREFIX=DIR: into DIR/bin
+install: ## the plugin and its completion: through krew if you have it, or else into ~/.local/bin; PREFIX=DIR: into DIR/bin
 	@scripts/install
 
 cluster: ## build and start a Kubernetes cluster on this machine, named stateful

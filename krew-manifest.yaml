@@ -22,14 +22,9 @@ spec:
     operator: a change runs helper pods for its duration, and keeps its journal in
     a ConfigMap.
   caveats: |
-    On Linux and macOS, shell completion requires kubectl_complete-stateful on your
-    PATH. krew does not install it there:
+    For shell completion on Linux and macOS, with ~/.local/bin on your PATH:
 
-      kubectl stateful completion kubectl > "${KREW_ROOT:-$HOME/.krew}/bin/kubectl_complete-stateful"
-      chmod +x "${KREW_ROOT:-$HOME/.krew}/bin/kubectl_complete-stateful"
-
-    Delete that file when you uninstall the plugin: a krew without other plugins
-    refuses to work while it exists.
+      mkdir -p ~/.local/bin && ln -sf "$(command -v kubectl-stateful)" ~/.local/bin/kubectl_complete-stateful
   platforms:
     # linux_amd64
     - selector:
@@ -43,10 +38,6 @@ spec:
         - from: kubectl-stateful
           to: .
         - from: completions/kubectl_complete-stateful
-          to: .
-        - from: stateful-mover-linux-amd64
-          to: .
-        - from: stateful-mover-linux-arm64
           to: .
         - from: man
           to: .
@@ -65,10 +56,6 @@ spec:
           to: .
         - from: completions/kubectl_complete-stateful
           to: .
-        - from: stateful-mover-linux-amd64
-          to: .
-        - from: stateful-mover-linux-arm64
-          to: .
         - from: man
           to: .
         - from: LICENSE
@@ -85,10 +72,6 @@ spec:
         - from: kubectl-stateful
           to: .
         - from: completions/kubectl_complete-stateful
-          to: .
-        - from: stateful-mover-linux-amd64
-          to: .
-        - from: stateful-mover-linux-arm64
           to: .
         - from: man
           to: .
@@ -107,10 +90,6 @@ spec:
           to: .
         - from: completions/kubectl_complete-stateful
           to: .
-        - from: stateful-mover-linux-amd64
-          to: .
-        - from: stateful-mover-linux-arm64
-          to: .
         - from: man
           to: .
         - from: LICENSE
@@ -128,10 +107,6 @@ spec:
           to: .
         - from: completions/kubectl_complete-stateful
           to: .
-        - from: stateful-mover-linux-amd64
-          to: .
-        - from: stateful-mover-linux-arm64
-          to: .
         - from: man
           to: .
         - from: LICENSE
@@ -148,10 +123,6 @@ spec:
         - from: kubectl-stateful.exe
           to: .
         - from: completions/kubectl_complete-stateful
-          to: .
-        - from: stateful-mover-linux-amd64
-          to: .
-        - from: stateful-mover-linux-arm64
           to: .
         - from: man
           to: .

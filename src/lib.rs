@@ -24,6 +24,7 @@ pub mod execute;
 pub mod failure;
 pub mod journal;
 pub mod model;
+pub mod mover;
 pub mod phrase;
 pub mod plan;
 pub mod planner;

@@ -43,14 +43,9 @@ jobs:
 
   # Every job can add and replace artifacts of its run. So the jobs with third-party actions end
   # before the builds start, and the patterns below match only the names that the builds upload.
-  mover:
+  tag:
     needs: [sbom, test]
-    strategy:
-      matrix:
-        include:
-          - {runner: ubuntu-24.04, arch: amd64, target: x86_64-unknown-linux-musl}
-          - {runner: ubuntu-24.04-arm, arch: arm64, target: aarch64-unknown-linux-musl}
-    runs-on: ${{ matrix.runner }}
+    runs-on: ubuntu-24.04
     steps:
       - uses: actions/checkout@v5
         with:
@@ -59,16 +54,9 @@ jobs:
         run: |
           grep -qxF "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
           grep -m 1 '^## ' CHANGELOG.md | grep -qE "^## ${GITHUB_REF_NAME#v} - [0-9]{4}-[0-9]{2}-[0-9]{2}$"
-      - run: sudo apt-get update && sudo apt-get install -y musl-tools
-      - run: rustup target add ${{ matrix.target }}
-      - run: PROFILE=dist scripts/dist mover ${{ matrix.arch }}
-      - uses: actions/upload-artifact@v4
-        with:
-          name: mover-${{ matrix.arch }}
-          path: dist/
 
   archive:
-    needs: mover
+    needs: tag
     strategy:
       matrix:
         include:
@@ -83,14 +71,12 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - uses: actions/download-artifact@v5
-        with:
-          pattern: mover-{amd64,arm64}
-          merge-multiple: true
-          path: dist
       - if: runner.os == 'Linux'
         run: sudo apt-get update && sudo apt-get install -y musl-tools
-      - run: rustup target add ${{ matrix.target }}
+      - name: Install the toolchains of both movers
+        run: |
+          rustup target add ${{ matrix.target }} x86_64-unknown-linux-musl aarch64-unknown-linux-musl
+          pipx install --include-deps cargo-zigbuild
       - run: PROFILE=dist scripts/dist archive ${{ matrix.target }}
       - run: scripts/dist start ${{ matrix.target }}
       - uses: actions/upload-artifact@v4

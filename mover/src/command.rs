@@ -38,7 +38,11 @@ enum Command {
 }
 
 /// Runs the mover with these arguments.
-pub fn main(args: Vec<OsString>, stdin: impl BufRead, out: Box<dyn Write + Send>) -> ExitCode {
+pub(crate) fn main(
+    args: Vec<OsString>,
+    stdin: impl BufRead,
+    out: Box<dyn Write + Send>,
+) -> ExitCode {
     let cli = match Cli::try_parse_from(args) {
         Ok(cli) => cli,
         Err(error) => {

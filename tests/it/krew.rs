@@ -5,17 +5,10 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use kubectl_stateful_mover::program;
 use serde_json::Value;
 
 const NAME: &str = "stateful";
 const HOST: &str = "https://github.com/kubectl-stateful/kubectl-stateful";
-
-/// The programs that the plugin copies to nodes, with the architecture of the nodes.
-const MOVERS: [(&str, &str); 2] = [
-    ("stateful-mover-linux-amd64", "amd64"),
-    ("stateful-mover-linux-arm64", "arm64"),
-];
 
 fn root() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR"))
@@ -177,10 +170,6 @@ fn violations(manifest: &Value, file: &str) -> Vec<String> {
             from.contains(&"completions/kubectl_complete-stateful"),
             "the completion shim is installed",
         );
-        rule(
-            MOVERS.iter().any(|(mover, _)| from.contains(mover)),
-            "a mover is installed",
-        );
     }
     violations
 }
@@ -217,14 +206,6 @@ fn the_filled_template_is_a_valid_manifest() {
             text(platform, "/uri").starts_with(&start),
             "{}",
             text(platform, "/uri")
-        );
-        let from: Vec<&str> = list(platform, "/files")
-            .iter()
-            .map(|file| text(file, "/from"))
-            .collect();
-        assert!(
-            MOVERS.iter().all(|(mover, _)| from.contains(mover)),
-            "{from:?}"
         );
     }
     assert!(!text(&manifest, "/spec/caveats").is_empty());
@@ -276,11 +257,6 @@ fn every_rule_detects_a_violation() {
         ("from: LICENSE", "from: README.md", "the licence"),
         ("from: kubectl-stateful\n", "from: other\n", "bin is among"),
         ("to: .\n", "to: ../..\n", "from and to"),
-        (
-            "amd64\n          to: .\n        - from: stateful-mover-linux-arm64",
-            "x86",
-            "a mover",
-        ),
     ];
     for (before, after, rule) in breaks {
         let manifest = filled_template();
@@ -298,7 +274,6 @@ const ARCHITECTURE: &str = if cfg!(target_arch = "aarch64") {
 } else {
     "amd64"
 };
-const MOVER_VERSION: &str = concat!("stateful-mover ", env!("CARGO_PKG_VERSION"), "\n");
 
 fn run(program: &str, arguments: &[&str]) -> String {
     let output = Command::new(program).args(arguments).output().unwrap();
@@ -359,22 +334,6 @@ fn the_manifest_and_the_archives_in_dist_belong_together() {
     assert!(ran, "no archive is for this machine: run `make dist` here");
 }
 
-/// The root directory has no libraries, loader or resolver configuration.
-#[test]
-#[ignore = "needs dist, root"]
-fn the_mover_in_dist_runs_in_an_empty_root_directory() {
-    let alone = tempfile::TempDir::new().unwrap();
-    let mover = root().join(format!("dist/stateful-mover-linux-{ARCHITECTURE}"));
-    std::fs::copy(mover, alone.path().join("mover")).unwrap();
-    assert_eq!(
-        run(
-            "chroot",
-            &[alone.path().to_str().unwrap(), "/mover", "--version"]
-        ),
-        MOVER_VERSION
-    );
-}
-
 /// Unpacks an archive as krew does, and starts its programs if they are for this machine.
 fn runs_as_installed(platform: &Value, archive: &str) -> bool {
     let here = text(platform, "/selector/matchLabels/os") == "linux"
@@ -396,14 +355,6 @@ fn runs_as_installed(platform: &Value, archive: &str) -> bool {
         version,
         format!("kubectl-stateful {}\n", env!("CARGO_PKG_VERSION"))
     );
-    for (mover, architecture) in MOVERS.iter().filter(|(mover, _)| file(mover).exists()) {
-        assert_eq!(
-            program::find_mover(&file(text(platform, "/bin")), architecture).unwrap(),
-            file(mover)
-        );
-    }
-    let mover = file(&format!("stateful-mover-linux-{ARCHITECTURE}"));
-    assert_eq!(run(mover.to_str().unwrap(), &["--version"]), MOVER_VERSION);
     let same = |name: &str, actual: &Path| {
         assert_eq!(
             std::fs::read(file(name)).unwrap(),

@@ -1,6 +1,5 @@
 //! Workloads without an engine as their charts and operators install them, running or stopped.
 
-use crate::migrate::require_mover;
 use crate::support::{Namespace, Node, Running, field, plain_set, proves, run, volume_state};
 
 /// Stands in for the operator, which does nothing while its resource is unchanged. The garbage
@@ -39,7 +38,6 @@ pub(crate) fn unwrapped(screen: &str) -> String {
 
 #[test]
 fn the_operators_prometheus_changes_its_node_class_and_size_without_an_override() {
-    require_mover();
     let namespace = Namespace::new("prometheus");
     let policy = "  persistentVolumeClaimRetentionPolicy: {whenDeleted: Delete}";
     namespace.start(&plain_set("web", 1, policy), "web", 1);
@@ -111,7 +109,6 @@ fn evict(namespace: &Namespace, pod: &str) {
 
 #[test]
 fn a_member_that_waits_for_its_cordoned_node_moves_with_its_volume() {
-    require_mover();
     let namespace = Namespace::new("pending");
     namespace.start(&plain_set("web", 1, ""), "web", 1);
     let kept = fill(&namespace);
@@ -144,7 +141,6 @@ fn a_member_that_waits_for_its_cordoned_node_moves_with_its_volume() {
 
 #[test]
 fn a_pending_standby_of_postgresql_moves_and_catches_up() {
-    require_mover();
     let namespace = Namespace::new("pending-standby");
     namespace.start(&crate::support::workload("postgres"), "db", 3);
     namespace.until_ready("db", 3);
@@ -196,7 +192,6 @@ spec:
 
 /// `helm` is its name in `scripts/tool`.
 fn move_a_charts_own_pvc(helm: &str) {
-    require_mover();
     let namespace = Namespace::new("own-pvc");
     let baseline = "pod-security.kubernetes.io/enforce=baseline";
     let label = ["label", "--overwrite", "ns", &namespace.name, baseline];
@@ -254,7 +249,6 @@ fn helm_3_upgrades_a_chart_whose_own_pvc_has_moved() {
 
 #[test]
 fn under_flux_or_argo_cd_only_a_change_of_the_statefulset_needs_their_steps() {
-    require_mover();
     let namespace = Namespace::new("gitops");
     namespace.start(&plain_set("web", 1, ""), "web", 1);
     let kept = fill(&namespace);
@@ -308,7 +302,6 @@ spec:
 
 #[test]
 fn the_target_is_a_node_that_the_spread_and_other_pods_allow() {
-    require_mover();
     let namespace = Namespace::new("spread");
     let spread = "      topologySpreadConstraints:
         - {maxSkew: 1, topologyKey: kubernetes.io/hostname, whenUnsatisfiable: DoNotSchedule,
@@ -411,7 +404,6 @@ spec:
 
 #[test]
 fn an_image_without_a_shell_needs_no_flag_and_two_pvcs_take_one_outage() {
-    require_mover();
     let namespace = Namespace::new("no-shell");
     namespace.start(WITHOUT_SHELL, "web", 1);
     let busybox = |line: &str| {
@@ -464,7 +456,6 @@ fn an_image_without_a_shell_needs_no_flag_and_two_pvcs_take_one_outage() {
 
 #[test]
 fn a_crashing_member_moves_without_an_override() {
-    require_mover();
     let namespace = Namespace::new("crashing");
     let manifest = plain_set("web", 1, "")
         .replace(
@@ -497,7 +488,6 @@ fn a_crashing_member_moves_without_an_override() {
 
 #[test]
 fn a_pair_without_roles_needs_no_override_once_its_pdb_lets_one_stop() {
-    require_mover();
     let namespace = Namespace::new("pair-with-pdb");
     namespace.start(&plain_set("web", 2, ""), "web", 2);
     let kept = fill(&namespace);

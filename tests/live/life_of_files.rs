@@ -2,12 +2,10 @@
 //! and all files must be there after it.
 
 use crate::any_workload::{CHART, OWNED_BY_PROMETHEUS, WITHOUT_SHELL, node_of};
-use crate::migrate::require_mover;
 use crate::support::{Namespace, Running, plain_set, proves};
 
 /// Runs the ordinary jobs on `web`. `busybox` is the path of that program in its image.
 fn live_through(namespace: &Namespace, busybox: &str) {
-    require_mover();
     namespace.wait_for_ready_pods("web", 1);
     let sh = |script: &str| {
         let words = [busybox, "sh", "-ec", script];

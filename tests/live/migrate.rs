@@ -2,7 +2,6 @@
 //! other member is down.
 
 use std::collections::BTreeSet;
-use std::path::Path;
 
 use serde_json::Value;
 
@@ -22,22 +21,6 @@ const CASES: usize = 2;
 const LISTING: &str = "cd /var/lib/postgresql/data/odd && find . -printf '%P %y %m %U %G %n %s %l \
                        %T@\\n' | grep -v ' d .* 4096 ' | sort && find . -type f -exec sha256sum {} \
                        + | sort -k2";
-
-/// Checks that the mover is beside the plugin.
-pub(crate) fn require_mover() {
-    let directory = Path::new(env!("CARGO_BIN_EXE_kubectl-stateful"))
-        .parent()
-        .expect("a folder");
-    let found = std::fs::read_dir(directory).expect("a folder").flatten();
-    let there = found
-        .map(|one| one.file_name().to_string_lossy().into_owned())
-        .any(|name| name.starts_with("stateful-mover-linux-"));
-    assert!(
-        there,
-        "no mover beside the plugin in {}: `PROFILE=dev scripts/mover` builds it",
-        directory.display()
-    );
-}
 
 pub(crate) fn node_of(report: &Value, pod: &str) -> String {
     row(report, pod)["node"]
@@ -59,7 +42,6 @@ pub(crate) fn other_node(source: &str) -> String {
 /// Migrates a member with its volume, and returns the result.
 #[track_caller]
 pub(crate) fn migrate_member(namespace: &Namespace, member: &str, flags: &[&str]) -> String {
-    require_mover();
     let place = || namespace.field(&format!("pod/{member}"), "{.spec.nodeName}");
     let source = Node::new(&place());
     // The node must be schedulable for other members.
@@ -179,7 +161,6 @@ fn impossible_migrations_are_refused(namespace: &Namespace, source: &str) {
 
 #[test]
 fn a_replica_is_migrated_with_its_volume_while_clients_write() {
-    require_mover();
     let namespace = Namespace::new("migrate");
     let report = start_from(&namespace, &with_archive(&workload("postgres")));
     wait_for_primary(&namespace, "db-0");
@@ -447,7 +428,6 @@ fn case(client: &FaultyClient<'_>, to: &str, (at, fault, back): Case) -> bool {
 
 #[test]
 fn a_migration_survives_faults_at_every_request_and_command() {
-    require_mover();
     let namespace = Namespace::new("migrate-sweep");
     slow_copies_and_lost_copy_pods_are_handled(&namespace);
     let report = wait_for_primary(&namespace, "db-0");
@@ -558,7 +538,6 @@ fn a_primary_with_one_replica_switches_over_unless_commits_would_hang() {
 
 #[test]
 fn a_volume_that_only_one_pod_may_mount_is_copied_while_its_member_is_down() {
-    require_mover();
     let namespace = Namespace::new("migrate-offline");
     let manifest = workload("postgres")
         .replace("replicas: 3", "replicas: 2")
@@ -618,7 +597,6 @@ fn an_only_member_with_a_start_script_moves_to_its_temporary_replica_by_exchange
 
 /// Types the commands of the note in the plan, of which the second must be `second`.
 fn follow_offer(namespace: &Namespace, manifest: &str, second: &str) {
-    require_mover();
     namespace.start(manifest, "db", 1);
     let sql = |statement: &str| {
         let client = format!("PGPASSWORD=not-a-secret psql -U shop orders -Atc '{statement}'");

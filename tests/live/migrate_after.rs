@@ -1,6 +1,6 @@
 //! Faults after the PVC was rebound. The numbers are those of tests/migrate-faults.md.
 
-use crate::migrate::{node_of, other_node, require_mover};
+use crate::migrate::{node_of, other_node};
 use crate::migrate_faults::Move;
 use crate::migrate_plain::SET;
 use crate::support::{Namespace, Node, VolumeWatch, field, proves, run, volume_state};
@@ -66,7 +66,6 @@ impl Move<'_> {
 /// Starts a StatefulSet with a file on both volumes of the member to migrate; returns the nodes of
 /// all members.
 fn begin(namespace: &Namespace) -> [Node; 3] {
-    require_mover();
     namespace.apply(&set());
     let report = namespace.until_ready("web", 3);
     of(namespace).exec("echo here >/data/kept; echo here >/logs/kept");

@@ -5,7 +5,7 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use crate::failover::{freeze, thaw};
-use crate::migrate::{assert_no_leftovers, node_of, other_node, require_mover};
+use crate::migrate::{assert_no_leftovers, node_of, other_node};
 use crate::postgres::{start, start_from, streams};
 use crate::support::{
     CommandResult, Namespace, Node, Running, VolumeWatch, eventually, print_screen, proves, row,
@@ -161,7 +161,6 @@ impl<'n> Move<'n> {
 
 /// Starts a database with enough data to interrupt the copy.
 fn begin(namespace: &Namespace) {
-    require_mover();
     start(namespace);
     fill(namespace);
 }
@@ -169,7 +168,6 @@ fn begin(namespace: &Namespace) {
 /// The same with servers that stop after a delay. Each node has a member, and with `OrderedReady`
 /// the one on a failed target would keep the controller from creating the migrated pod.
 fn begin_slow_to_stop(namespace: &Namespace) {
-    require_mover();
     let hook =
         "        lifecycle: {preStop: {exec: {command: [sleep, '8']}}}\n        readinessProbe:\n";
     let manifest = workload("postgres")

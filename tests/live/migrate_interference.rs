@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use fastrand::Rng;
 
-use crate::migrate::{assert_no_leftovers, require_mover};
+use crate::migrate::assert_no_leftovers;
 use crate::migrate_after::of;
 use crate::migrate_faults::Move;
 use crate::migrate_plain::SET;
@@ -177,7 +177,6 @@ impl Case<'_> {
 
 #[test]
 fn the_member_runs_with_every_write_after_any_interruption() {
-    require_mover();
     let namespace = Namespace::new("interference");
     namespace.apply(SET);
     let seeds = std::env::var("KUBECTL_STATEFUL_LIVE_SEEDS").unwrap_or_else(|_| SEEDS.to_owned());

@@ -1,7 +1,7 @@
 //! The target of a migration: static volumes, pods that compete for it, admission policies, and a
 //! node that fails before the member starts. The numbers are those of tests/migrate-faults.md.
 
-use crate::migrate::{other_node, require_mover};
+use crate::migrate::other_node;
 use crate::migrate_after::of;
 use crate::migrate_faults::Move;
 use crate::migrate_plain::SET;
@@ -9,7 +9,6 @@ use crate::support::{ClusterObject, Namespace, Node, Running, eventually, field,
 
 #[test]
 fn the_place_of_the_member_is_held_and_it_can_return_from_a_failed_target() {
-    require_mover();
     // With this namespace, the name of the member does not fit into a label.
     let namespace = Namespace::new("placement-of-the-customer-acme-production-eu-west");
     namespace.apply(SET);
@@ -133,7 +132,6 @@ spec:
 /// Rows 40 and 41.
 #[test]
 fn static_volumes_are_used_only_if_empty_and_are_returned_as_they_were() {
-    require_mover();
     let namespace = Namespace::new("static");
     let (source, target) = (Node::new("node-1"), Node::new("node-2"));
     let _uncordoned = source.uncordoned_at_end();

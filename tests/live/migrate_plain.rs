@@ -1,7 +1,7 @@
 //! `migrate` of a StatefulSet of an unknown engine, in a namespace with the restricted Pod Security
 //! Standard.
 
-use crate::migrate::{node_of, other_node, require_mover};
+use crate::migrate::{node_of, other_node};
 use crate::support::{Namespace, Node, Running, VolumeWatch, proves};
 
 /// Number of migrations after the first one, unless `KUBECTL_STATEFUL_MOVES` is set.
@@ -109,7 +109,6 @@ fn stays_down(namespace: &Namespace, target: &str) {
 
 #[test]
 fn a_member_without_privileges_can_be_migrated_repeatedly_with_all_volumes() {
-    require_mover();
     let namespace = Namespace::new("plain");
     let _roles = namespace.restrict_to(&["copy", "copy-cluster"]);
     namespace.apply(LIMIT_RANGE);
@@ -213,7 +212,6 @@ spec:
 
 #[test]
 fn a_sub_path_is_migrated_without_root_and_files_of_other_users_are_found_first() {
-    require_mover();
     let namespace = Namespace::new("sub-path");
     namespace.apply(SUB_PATH_SET);
     let report = namespace.until_ready("web", 1);

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use crate::migrate::require_mover;
 use crate::mongodb::ReplicaSet;
 use crate::support::{
     Clients, Namespace, PLAN_HAS_CHANGED, Running, Single, edited, eventually, load_image, proves,
@@ -39,7 +38,6 @@ fn think_about_each(namespace: &Namespace, commands: &[&str]) {
 
 #[track_caller]
 fn confirm_after_thought(namespace: &Namespace, line: &str) -> Running {
-    require_mover();
     // The members may still be recovering from the previous command.
     namespace.job(&format!("{line} --dry-run"));
     let mut running = Running::at_terminal(namespace, &[line]);

@@ -32,9 +32,7 @@ fn app(source: &Value, path: &str, edit: impl FnOnce(&mut Value)) -> Scene {
     mounts.push(json!({"name": "extra", "mountPath": path}));
     edit(&mut set);
 
-    let mut scene = on_three_nodes(&set.to_string());
-    scene.install_mover();
-    scene
+    on_three_nodes(&set.to_string())
 }
 
 fn beside_claim(path: &str) -> Scene {
@@ -228,8 +226,7 @@ fn a_pvc_that_another_pod_uses_is_not_deleted() {
 
 #[test]
 fn a_migration_without_members_copies_their_pvcs_and_claims_nothing_for_an_orphaned_pvc() {
-    let mut scene = postgres();
-    scene.install_mover();
+    let scene = postgres();
     crate::restart::add_first_revision(&scene, "db");
     let mut class = scene.object("storageclasses/local-path");
     class["metadata"] = json!({"name": "fast"});

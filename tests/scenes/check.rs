@@ -91,8 +91,7 @@ fn a_volume_that_only_one_node_can_use_is_local_whatever_the_label() {
         ("example.com/disk", true),
         ("example.com/zone", false),
     ] {
-        let mut scene = postgres();
-        scene.install_mover();
+        let scene = postgres();
         scene.cluster(|cluster| cluster.make_node("node-4"));
         for node in 1..=4 {
             scene.patch(
@@ -261,8 +260,7 @@ fn a_diverged_member_is_found_however_its_finding_is_worded() {
 
 #[test]
 fn a_migration_without_a_shell_shows_the_default_image_or_the_given_one() {
-    let mut scene = Scene::new("loki", "grafana/loki:3", 1);
-    scene.install_mover();
+    let scene = Scene::new("loki", "grafana/loki:3", 1);
     scene.cluster(|cluster| cluster.make_node("node-4"));
     scene.cluster(|cluster| cluster.survey = Some(""));
     let class = json!({"metadata": {"name": "fast"}, "volumeBindingMode": "WaitForFirstConsumer"});

@@ -1,6 +1,6 @@
 //! `debug`, with a kubectl that only records its arguments. The live tests run real shells.
 
-use kubectl_stateful_mover::event::{Event, FaultKind, Seconds};
+use kubectl_stateful::mover::event::{Event, FaultKind, Seconds};
 use serde_json::{Value, json};
 
 use crate::cluster::Cluster;

@@ -119,7 +119,7 @@ impl Cluster {
                 json!({"event": "listening", "version": "", "port": 1})
             )),
             [_, "manifest"] => {
-                let contents = kubectl_stateful_mover::event::Contents {
+                let contents = kubectl_stateful::mover::event::Contents {
                     allocated_bytes: self.used_bytes,
                     ..Default::default()
                 };
@@ -165,7 +165,7 @@ impl Cluster {
                     "removed": 0,
                     "unsettled": 0,
                     "fingerprint": fingerprint(self),
-                    "seconds": kubectl_stateful_mover::event::Seconds::default(),
+                    "seconds": kubectl_stateful::mover::event::Seconds::default(),
                 });
                 prints(format!("{done}\n"))
             }
@@ -177,8 +177,7 @@ impl Cluster {
 
 /// Three members with these local volumes on four nodes, with a scheduler and a mover.
 pub(crate) fn scheduled_scene(templates: &[&str]) -> Scene {
-    let mut scene = Scene::in_namespace("shop");
-    scene.install_mover();
+    let scene = Scene::in_namespace("shop");
     scene.cluster(|cluster| {
         cluster.has_scheduler = true;
         for node in ["node-2", "node-3", "node-4"] {

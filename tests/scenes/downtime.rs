@@ -28,8 +28,7 @@ fn stage(scene: &Scene, command: &str, stage: &str) -> String {
 
 #[test]
 fn the_sentinels_forget_the_old_pod_of_a_migrated_member() {
-    let mut scene = on_three_nodes(include_str!("../cluster/workloads/redis-sentinel.yaml"));
-    scene.install_mover();
+    let scene = on_three_nodes(include_str!("../cluster/workloads/redis-sentinel.yaml"));
     scene.cluster(|cluster| cluster.make_node("node-4"));
     scene.exec(|_, call| {
         let kind = if call.args() == ["sentinel"] {
@@ -50,8 +49,7 @@ fn the_sentinels_forget_the_old_pod_of_a_migrated_member() {
 
 #[test]
 fn a_pooler_is_paused_while_its_primary_is_migrated() {
-    let mut scene = with_pool("db-0.db", "transaction");
-    scene.install_mover();
+    let scene = with_pool("db-0.db", "transaction");
     scene.cluster(|cluster| cluster.make_node("node-4"));
     let in_place = "migrate db-0 --allow downtime";
     assert!(stage(&scene, in_place, "pausePoolers").contains("pause PgBouncer in web"));

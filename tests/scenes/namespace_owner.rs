@@ -121,8 +121,7 @@ fn the_check_passes_unless_something_in_the_namespace_is_unread() {
 
 #[test]
 fn commands_that_rebind_volumes_name_the_role() {
-    let mut scene = with_undeclared_roles();
-    scene.install_mover();
+    let scene = with_undeclared_roles();
     for line in [
         "promote db --to 1",
         "migrate db-2",

@@ -128,7 +128,7 @@ fn a_smaller_volume_needs_room_for_data_that_was_measured() {
 #[test]
 fn a_node_is_reported_as_free_only_without_members() {
     let scene = with_fast_class();
-    let free = "own/kubectl-stateful drain node-1 --for-good --yes";
+    let free = "kubectl-stateful drain node-1 --for-good --yes";
     assert!(
         scene
             .shell(free)

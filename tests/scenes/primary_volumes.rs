@@ -77,8 +77,7 @@ fn a_short_screen_does_not_leave_out_a_smaller_volume() {
 
 #[test]
 fn a_volume_that_is_almost_full_is_enlarged_before_a_switchover() {
-    let mut scene = expanded_primary(9500);
-    scene.install_mover();
+    let scene = expanded_primary(9500);
     let migrate = "migrate db-1 --size 50Gi";
     dry_run(&scene, "promote db --to 1", 4, migrate);
     dry_run(&scene, migrate, 0, "50Gi");

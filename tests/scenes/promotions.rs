@@ -687,9 +687,8 @@ fn an_automatic_undo_does_not_restore_a_primary_while_a_replica_is_writable() {
 #[test]
 fn a_master_without_persistence_is_migrated_only_after_a_switchover() {
     const MIGRATE: [&str; 5] = ["migrate", "redis-0", "--to", "node-4", "--dry-run"];
-    let mut scene = on_three_nodes(include_str!("../cluster/workloads/redis.yaml"));
+    let scene = on_three_nodes(include_str!("../cluster/workloads/redis.yaml"));
     scene.cluster(|cluster| cluster.make_node("node-4"));
-    scene.install_mover();
     scene.exec(|_, call| {
         let state = recorded(&format!("redis/7.0.15/healthy-{}.txt", call.pod));
         let state = state

@@ -128,9 +128,8 @@ fn debug_restores_the_memory_after_the_shell() {
 
 #[test]
 fn a_migration_restores_the_memory_as_soon_as_the_member_runs() {
-    let mut scene = redis(AS_STARTED, IN_MEMORY);
+    let scene = redis(AS_STARTED, IN_MEMORY);
     scene.cluster(|cluster| cluster.make_node("node-4"));
-    scene.install_mover();
     assert_order(
         &scene,
         &[

@@ -193,6 +193,7 @@ impl Target {
             ("GET", None) => "list",
             ("POST", _) => "create",
             ("PATCH", _) => "patch",
+            ("PUT", _) => "update",
             ("DELETE", _) => "delete",
             (other, _) => other,
         };

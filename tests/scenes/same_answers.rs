@@ -25,8 +25,7 @@ const STOPS: [&str; 5] = [
 const SWITCHOVERS: [&str; 4] = ["promote db", "restart db-0", "drain node-1", "migrate db-0"];
 
 fn with_free_node() -> Scene {
-    let mut scene = postgres();
-    scene.install_mover();
+    let scene = postgres();
     scene.cluster(|cluster| cluster.make_node("node-4"));
     add_first_revision(&scene, "db");
     scene

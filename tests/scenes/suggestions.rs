@@ -26,8 +26,7 @@ fn run_with_context(scene: &Scene, line: &str) -> String {
 }
 
 fn with_free_node() -> Scene {
-    let mut scene = postgres();
-    scene.install_mover();
+    let scene = postgres();
     add_first_revision(&scene, "db");
     scene.cluster(|cluster| cluster.make_node("node-4"));
     scene

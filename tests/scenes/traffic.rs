@@ -68,8 +68,7 @@ fn started_plan(scene: &Scene, running: &Running) -> Result<String, String> {
 fn stopped_by_traffic(scene: fn() -> Scene, server: Server, commands: &[&str]) -> Vec<String> {
     let mut stopped = Vec::new();
     for command in commands {
-        let mut scene = scene();
-        scene.install_mover();
+        let scene = scene();
         let running = confirm_later(&scene, command, server);
         if let Err(screen) = started_plan(&scene, &running) {
             stopped.push(format!("{command}: {screen}"));

@@ -9,8 +9,7 @@ use crate::scene::Scene;
 use crate::scheduler::local_volume;
 
 fn with_claims(names: &[&str]) -> Scene {
-    let mut scene = postgres();
-    scene.install_mover();
+    let scene = postgres();
     scene.cluster(|cluster| cluster.make_node("node-4"));
     for name in names {
         add_old_claim(&scene, name);

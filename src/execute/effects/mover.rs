@@ -4,12 +4,6 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use kubectl_stateful_mover::event::{Event, FaultKind, Outcome};
-use kubectl_stateful_mover::key::KeyPair;
-use kubectl_stateful_mover::program::find_mover;
-use kubectl_stateful_mover::request::{
-    Extent, PassKind, ReceiveRequest, STREAMS, SendRequest, TakeOwnership, VERSION, WRITE_SECONDS,
-};
 use serde::Serialize;
 use tokio::sync::oneshot;
 
@@ -17,6 +11,11 @@ use super::migrate::WORK_DIR;
 use crate::cluster::{Cluster, ClusterError, ExecRequest};
 use crate::execute::SendError;
 use crate::model::{Answer, ContainerName, Measure, Namespace, PodName, Probe};
+use crate::mover::event::{Event, FaultKind, Outcome};
+use crate::mover::key::KeyPair;
+use crate::mover::request::{
+    Extent, PassKind, ReceiveRequest, STREAMS, SendRequest, TakeOwnership, VERSION, WRITE_SECONDS,
+};
 use crate::phrase::{Quote, bytes, text};
 
 /// Timeout for installing the mover in a pod.
@@ -27,13 +26,6 @@ const SENDER_SECONDS: u32 = 30;
 
 /// How long to wait for the error of the other mover after one has failed.
 const PEER_ERROR_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// Reads the program for the architecture of a node.
-pub(crate) fn read_program(architecture: &str) -> Result<Vec<u8>, String> {
-    let plugin = std::env::current_exe().map_err(|error| error.to_string())?;
-    let path = find_mover(&plugin, architecture).map_err(|error| error.to_string())?;
-    std::fs::read(path).map_err(|error| error.to_string())
-}
 
 /// One job of the two movers on one volume.
 #[derive(Clone, Copy)]

@@ -9,7 +9,6 @@ use crate::execute::effects::debug::Debugger;
 use crate::execute::effects::fence::Fence;
 use crate::execute::effects::helper::{self, HelperState};
 use crate::execute::effects::migrate::{Migration, VolumeCopy};
-use crate::execute::effects::mover::read_program;
 use crate::execute::target::SendError;
 use crate::model::{PodName, Script, UNREADABLE};
 use crate::phrase::{Quote, text};
@@ -207,7 +206,7 @@ impl LiveCluster<'_> {
         }
 
         let program = |architecture: &str| {
-            read_program(architecture).map_err(|why| SendError::Refused(why.into()))
+            crate::mover::program(architecture).map_err(|why| SendError::Refused(why.into()))
         };
         let programs = [
             program(&relocation.source.architecture)?,

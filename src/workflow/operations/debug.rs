@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use crate::cluster::ClusterError;
 use crate::collect::is_allowed;
 use crate::engines;
-use crate::execute::effects::{mover, volume_snapshots};
+use crate::execute::effects::volume_snapshots;
 use crate::failure::{Failure, FailureKind};
 use crate::model::{PodName, Rule, Snapshot, Workload};
 use crate::phrase::{CommandLine, Text, text};
@@ -150,10 +150,10 @@ fn alternatives_to_copy(download: Option<CommandLine>) -> Vec<Text> {
 
 /// The mover also restores a snapshot. The architecture is known only once a pod runs.
 fn missing_mover() -> Option<String> {
-    if mover::read_program("arm64").is_ok() {
+    if crate::mover::program("arm64").is_ok() {
         return None;
     }
-    mover::read_program("amd64").err()
+    crate::mover::program("amd64").err()
 }
 
 /// Replaces the name of a repair by its script. A repair that needs a running server is refused

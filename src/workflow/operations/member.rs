@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use kubectl_stateful_mover::program::find_mover;
-
 use crate::failure::Failure;
 use crate::model::{Answer, Objection, Overrides, PodName, Probe, Snapshot, Workload};
 use crate::plan::{Plan, Relocation, Stage, WorkloadRef};
@@ -57,7 +55,7 @@ impl Member<'_> {
             return Ok(plan);
         };
 
-        ensure_movers_installed(relocation)?;
+        require_movers(relocation)?;
         match self.check_fit(&situation, relocation).await {
             Some(objection) => Err(self.runner.refusal_failure(&Refusal::new(
                 format!("{}, migrate {}", situation.display(), self.pod),
@@ -92,12 +90,10 @@ impl Member<'_> {
     }
 }
 
-/// Checks before any change that the mover binaries are installed.
-fn ensure_movers_installed(relocation: &Relocation) -> Result<(), Failure> {
-    let plugin_path = std::env::current_exe()?;
+/// Checks before any change that this build has a mover for both nodes.
+fn require_movers(relocation: &Relocation) -> Result<(), Failure> {
     for node in [&relocation.source, &relocation.target] {
-        find_mover(&plugin_path, &node.architecture)
-            .map_err(|error| Failure::refused(error.to_string()))?;
+        crate::mover::program(&node.architecture).map_err(Failure::refused)?;
     }
     Ok(())
 }

@@ -78,8 +78,7 @@ pub(super) fn renamed(name: &'static str) -> Scene {
     ready_to_migrate(scene, name)
 }
 
-fn ready_to_migrate(mut scene: Scene, name: &str) -> Scene {
-    scene.install_mover();
+fn ready_to_migrate(scene: Scene, name: &str) -> Scene {
     add_first_revision(&scene, name);
     scene.add(
         "storageclasses",

@@ -3,8 +3,6 @@
 
 use std::net::Ipv4Addr;
 
-use kubectl_stateful_mover::event::FaultKind;
-use kubectl_stateful_mover::request::{PassKind, TakeOwnership};
 use serde_json::{Value, json};
 
 use super::{Debugger, PodStart};
@@ -12,11 +10,13 @@ use crate::cluster::{ClusterError, Pvc};
 use crate::execute::SendError;
 use crate::execute::effects::labels::label_claim;
 use crate::execute::effects::migrate::VOLUMES_DIR;
-use crate::execute::effects::mover::{Mover, Session, SessionError, Transfer, read_program};
+use crate::execute::effects::mover::{Mover, Session, SessionError, Transfer};
 use crate::execute::effects::replacement::replacement_claim;
 use crate::execute::effects::{StageProgress, helper, ownership, remove, volume_snapshots};
 use crate::model::parse_bytes;
 use crate::model::{Measure, SAVED_LABEL, SavedState, saved_claim_name};
+use crate::mover::event::FaultKind;
+use crate::mover::request::{PassKind, TakeOwnership};
 use crate::phrase::{Quote, Text, kubectl, quantity, text};
 use crate::plan::{DebugStage, ObjectRef};
 use crate::terminal::Ui;
@@ -66,7 +66,7 @@ impl Debugger<'_> {
             namespace: &self.plan.workload.namespace,
             pod: self.pod_name(),
             container: &self.target.container,
-            program: &program,
+            program,
             on_progress,
         };
         mover.install("--image").await?;
@@ -156,10 +156,10 @@ impl Debugger<'_> {
     }
 
     /// The pod reports its architecture, because the user may not be allowed to read nodes.
-    async fn mover_program(&self) -> Result<Vec<u8>, SendError> {
+    async fn mover_program(&self) -> Result<&'static [u8], SendError> {
         let program = match self.query("uname -m").await?.as_str() {
-            "x86_64" => read_program("amd64"),
-            "aarch64" => read_program("arm64"),
+            "x86_64" => crate::mover::program("amd64"),
+            "aarch64" => crate::mover::program("arm64"),
             other => Err(format!("the mover does not run on {}", Quote::brief(other))),
         };
         program.map_err(|why| SendError::Refused(why.into()))

@@ -5,8 +5,6 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use kubectl_stateful_mover::event::{Contents, Event, FaultKind, Outcome};
-use kubectl_stateful_mover::request::{Extent, ManifestRequest, PassKind, VERSION};
 use tokio::time::Instant;
 
 use super::owners::take_ownership;
@@ -17,6 +15,8 @@ use crate::execute::SendError;
 use crate::execute::effects::mover::{Mover, Session, SessionError, Transfer};
 use crate::execute::effects::{network_policies, statefulset};
 use crate::model::{Measure, PodName};
+use crate::mover::event::{Contents, Event, FaultKind, Outcome};
+use crate::mover::request::{Extent, ManifestRequest, PassKind, VERSION};
 use crate::phrase::{Text, bytes, duration, kubectl, list, text};
 use crate::plan::{Estimate, RelocatedClaim};
 
@@ -39,7 +39,7 @@ struct Pass {
 pub(in crate::execute) struct VolumeCopy<'a> {
     pub(in crate::execute) migration: Migration<'a>,
     /// The mover programs for the source and the target node.
-    pub(in crate::execute) programs: [Vec<u8>; 2],
+    pub(in crate::execute) programs: [&'static [u8]; 2],
     /// Reports the progress and what remains.
     pub(in crate::execute) on_progress: &'a dyn Fn(String, Option<Measure>),
 }
@@ -274,7 +274,7 @@ impl VolumeCopy<'_> {
     }
 
     fn mover(&self, side: Side) -> Mover<'_> {
-        let [reader, writer] = &self.programs;
+        let [reader, writer] = self.programs;
         let relocation = self.migration.relocation;
         Mover {
             cluster: self.migration.cluster,

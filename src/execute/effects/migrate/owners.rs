@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use k8s_openapi::api::apps::v1::StatefulSet;
-use kubectl_stateful_mover::request::TakeOwnership;
 use serde_json::Value;
 
 use super::Migration;
@@ -12,6 +11,7 @@ use crate::cluster::{ClusterError, Stored};
 use crate::execute::effects::pod_template::{self, Origin};
 use crate::execute::effects::{elements, statefulset};
 use crate::model::{Answer, Obstacle, Rule, Script, Verdict};
+use crate::mover::request::TakeOwnership;
 use crate::phrase::{Quote, Text, kubectl, list, name_or_quote, text};
 use crate::plan::Relocation;
 

@@ -6,8 +6,8 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use kubectl_stateful_mover::event::{ChangeRule, FaultKind};
-use kubectl_stateful_mover::request::{Extent, WRITE_SECONDS};
+use kubectl_stateful::mover::event::{ChangeRule, FaultKind};
+use kubectl_stateful::mover::request::{Extent, WRITE_SECONDS};
 
 use crate::support::compare::{allocated, assert_equal};
 use crate::support::disk::Disk;

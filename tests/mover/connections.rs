@@ -7,8 +7,8 @@ use std::net::{TcpListener, TcpStream};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
-use kubectl_stateful_mover::event::{Event, FaultKind};
-use kubectl_stateful_mover::request::PassKind;
+use kubectl_stateful::mover::event::{Event, FaultKind};
+use kubectl_stateful::mover::request::PassKind;
 
 use crate::support::compare::assert_equal;
 use crate::support::pair::{Keys, Mover, Pair};

@@ -7,9 +7,9 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use kubectl_stateful_mover::event::{Event, FaultKind, Outcome};
-use kubectl_stateful_mover::key::KeyPair;
-use kubectl_stateful_mover::request::{
+use kubectl_stateful::mover::event::{Event, FaultKind, Outcome};
+use kubectl_stateful::mover::key::KeyPair;
+use kubectl_stateful::mover::request::{
     Extent, PassKind, ReceiveRequest, SendRequest, TakeOwnership, VERSION,
 };
 use tempfile::TempDir;
@@ -67,8 +67,7 @@ impl Mover {
             Some(user) => Command::new(&user.program),
             // `tests/platforms` passes the mover of another architecture.
             None => Command::new(
-                std::env::var("MOVER_UNDER_TEST")
-                    .unwrap_or_else(|_| env!("CARGO_BIN_EXE_stateful-mover").to_owned()),
+                std::env::var("MOVER_UNDER_TEST").unwrap_or_else(|_| crate::PROGRAM.to_owned()),
             ),
         };
         if let Some(user) = user {

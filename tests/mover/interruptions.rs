@@ -3,8 +3,8 @@
 use std::fs;
 use std::time::Duration;
 
-use kubectl_stateful_mover::event::Event;
-use kubectl_stateful_mover::request::{Extent, PassKind};
+use kubectl_stateful::mover::event::Event;
+use kubectl_stateful::mover::request::{Extent, PassKind};
 
 use crate::support::compare::assert_equal;
 use crate::support::pair::Pair;

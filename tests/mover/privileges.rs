@@ -5,8 +5,8 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::Path;
 use std::process::Command;
 
-use kubectl_stateful_mover::event::{Event, FaultKind};
-use kubectl_stateful_mover::request::TakeOwnership;
+use kubectl_stateful::mover::event::{Event, FaultKind};
+use kubectl_stateful::mover::request::TakeOwnership;
 
 use crate::support::compare::{allocated, assert_equal};
 use crate::support::disk::{Disk, run};
@@ -108,13 +108,7 @@ fn unprivileged(pair: &mut Pair) {
     let program = place.join("mover");
     // Copied by another process: a test that starts a program at this moment would inherit a
     // descriptor open for writing, and the copy could not be executed.
-    run(
-        "cp",
-        &[
-            env!("CARGO_BIN_EXE_stateful-mover"),
-            program.to_str().unwrap(),
-        ],
-    );
+    run("cp", &[crate::PROGRAM, program.to_str().unwrap()]);
     pair.user = Some(User {
         id: NOBODY,
         program,

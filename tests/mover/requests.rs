@@ -4,8 +4,8 @@ use std::fs;
 use std::io::Write;
 use std::process::{Command, Stdio};
 
-use kubectl_stateful_mover::event::{Event, FaultKind};
-use kubectl_stateful_mover::request::{ManifestRequest, PassKind, VERSION};
+use kubectl_stateful::mover::event::{Event, FaultKind};
+use kubectl_stateful::mover::request::{ManifestRequest, PassKind, VERSION};
 
 use crate::support::pair::{Keys, Mover, Pair};
 use crate::support::random::Random;
@@ -27,7 +27,7 @@ fn an_invalid_request_is_refused_and_not_repeated_in_the_error() {
         "no JSON",
         &format!("{{\"version\":\"1\",\"key\":\"{secret}\"}}"),
     ] {
-        let mut mover = Command::new(env!("CARGO_BIN_EXE_stateful-mover"))
+        let mut mover = Command::new(crate::PROGRAM)
             .arg("receive")
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
@@ -135,4 +135,16 @@ fn a_manifest_counts_files_and_has_the_fingerprint_of_the_final_pass_until_a_fil
     );
     fs::write(pair.source.join("table"), b"new").unwrap();
     assert_ne!(manifest(&pair.source).1, fingerprint);
+}
+
+/// The root directory has no libraries, loader or resolver configuration.
+#[test]
+#[ignore = "needs root"]
+fn the_mover_runs_in_an_empty_root_directory() {
+    let alone = tempfile::TempDir::new().unwrap();
+    let script = r#"cp "$0" "$1/mover" && chroot "$1" /mover --version"#;
+    let mut shell = Command::new("sh");
+    shell.args(["-c", script, crate::PROGRAM]).arg(alone.path());
+    let printed = shell.output().unwrap().stdout;
+    assert_eq!(printed, format!("stateful-mover {VERSION}\n").as_bytes());
 }
