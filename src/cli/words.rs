@@ -32,8 +32,46 @@ const TIPS: [(&[&str], &[&str]); 12] = [
     ),
 ];
 
+/// kubectl also takes a switch with a value, and a level for `-v`.
+fn with_own_switches(parser: &Command, args: Vec<OsString>) -> Vec<OsString> {
+    let is_switch = |flag: &str| {
+        let commands = parser.get_subcommands().chain([parser]);
+        commands.flat_map(Command::get_arguments).any(|arg| {
+            arg.get_long() == flag.strip_prefix("--") && !arg.get_action().takes_values()
+        })
+    };
+    let is_level = |word: &str| word.parse::<u8>().is_ok();
+
+    let mut words = args.into_iter();
+    let mut own = Vec::new();
+    while let Some(word) = words.next() {
+        let text = word.to_str().unwrap_or_default();
+        let (flag, mut value) = match text.split_once('=') {
+            Some((flag, value)) => (flag, Some(value.to_owned())),
+            None => (text, None),
+        };
+        if flag == "--v" && value.is_none() {
+            value = words.next().and_then(|level| level.into_string().ok());
+        }
+        match (flag, value.as_deref()) {
+            ("--", None) => {
+                own.push(word);
+                break;
+            }
+            ("-v" | "--v", Some("0")) | ("--dry-run", Some("none")) => {}
+            ("-v" | "--v", Some(level)) if is_level(level) => own.push("-v".into()),
+            (_, Some("true")) if flag.starts_with("--") && is_switch(flag) => own.push(flag.into()),
+            (_, Some("false")) if flag.starts_with("--") && is_switch(flag) => {}
+            _ => own.push(word),
+        }
+    }
+    own.extend(words);
+    own
+}
+
 /// Replaces the phrases that an alias cannot express. The first argument is the program.
-pub(super) fn translate(parser: &Command, mut args: Vec<OsString>) -> Vec<OsString> {
+pub(super) fn translate(parser: &Command, args: Vec<OsString>) -> Vec<OsString> {
+    let mut args = with_own_switches(parser, args);
     let takes_value = |word: &OsString| {
         parser
             .get_arguments()

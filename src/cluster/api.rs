@@ -150,6 +150,20 @@ impl<K: Resource + DeserializeOwned> Api<'_, K> {
         self.post(manifest, RequestMode::DryRun).await
     }
 
+    /// Sends a whole new version of an object as a dry run, in which an unknown field is an error.
+    /// The errors of a patch would quote the object.
+    pub(crate) async fn dry_run_replace(
+        &self,
+        name: &str,
+        object: &Value,
+    ) -> Result<Stored<K>, ClusterError> {
+        let query = RequestMode::DryRun.query(&self.manager);
+        let uri = format!("{}/{name}{query}&fieldValidation=Strict", self.path);
+        let action = Self::action("update");
+        let response = self.cluster.write(Method::PUT, &uri, JSON, object, &action);
+        self.cluster.decode(response.await?, &action)
+    }
+
     pub(super) async fn send_create(&self, manifest: &Value) -> Result<Stored<K>, ClusterError> {
         self.post(manifest, self.mode).await
     }

@@ -3,15 +3,13 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use jiff::Timestamp;
 use kube::Client;
-use kube::config::ExecConfig;
 use secrecy::ExposeSecret;
 
 use super::error::{describe_auth, is_file_error, root_cause};
 use super::kubeconfig::{self, KubeconfigEntry};
-use super::{ClusterError, proxy};
+use super::{ClusterError, credentials, proxy};
 
 /// Which cluster to connect to, and as which user. The names are those of kubectl.
 #[derive(Clone, Debug, Default, clap::Args)]
@@ -63,6 +61,12 @@ pub struct ConnectArgs {
     /// Do not verify the certificate of the API server; this makes the connection insecure
     #[arg(long, global = true)]
     pub insecure_skip_tls_verify: bool,
+    /// Do not ask the API server to compress its responses
+    #[arg(long, global = true)]
+    pub disable_compression: bool,
+    /// For kubectl's cache, which this plugin does not have
+    #[arg(long, global = true, value_name = "DIR", hide = true)]
+    pub cache_dir: Option<PathBuf>,
     /// Timeout of each request to the API server, for example 1s or 2m; 0 means no timeout
     #[arg(long, global = true, value_name = "TIME", default_value = "30s")]
     #[arg(value_parser = parse_duration)]
@@ -145,13 +149,46 @@ pub(super) struct Connection {
     pub(super) server: String,
     pub(super) context: Option<String>,
     pub(super) namespace: String,
+    /// When a token expires that nothing renews.
     pub(super) token_expiry: Option<Timestamp>,
+    /// When another connection gets new credentials.
+    pub(super) renewal: Option<Timestamp>,
 }
 
 /// Creates a client. Credential plugins run here, before any progress line, because they may prompt
 /// the user.
 pub(super) async fn connect(args: &ConnectArgs) -> Result<Connection, ClusterError> {
+    let args = args.clone();
+    tokio::task::spawn_blocking(move || connect_blocking(&args))
+        .await
+        .map_err(|error| ClusterError::Config(format!("cannot create the client: {error}")))?
+}
+
+fn connect_blocking(args: &ConnectArgs) -> Result<Connection, ClusterError> {
     let (mut config, context) = kubeconfig::configure(args)?;
+    let url = config.cluster_url.to_string();
+    let no_credentials = |why| {
+        let server = url.trim_end_matches('/');
+        ClusterError::Credentials(format!("no credentials for {server}: {why}"))
+    };
+    let is_due = |user: &kube::config::AuthInfo| {
+        credentials::oidc_renewal(user).is_some_and(credentials::has_passed)
+    };
+    if is_due(&config.auth_info) {
+        let errors = credentials::renew_with_kubectl(args);
+        let (renewed, _) = kubeconfig::configure(args)?;
+        if is_due(&renewed.auth_info) {
+            let why = format!("the ID token has expired, and kubectl has not renewed it: {errors}");
+            return Err(no_credentials(why));
+        }
+        config = renewed;
+    }
+    let token = config.auth_info.token.as_ref();
+    let token_expiry = token.and_then(|token| credentials::expiry_of(token.expose_secret()));
+    let renewal = credentials::run_plugin(&mut config.auth_info)
+        .map_err(no_credentials)?
+        .or(credentials::oidc_renewal(&config.auth_info));
+
     // `Cluster::with_timeout` has one timeout for connecting and the response together.
     config.connect_timeout = None;
     // `Cluster::get` retries: the client itself would retry for minutes without any message.
@@ -165,37 +202,19 @@ pub(super) async fn connect(args: &ConnectArgs) -> Result<Connection, ClusterErr
         server = format!("{server} (through the proxy {})", proxy::describe(proxy));
     }
     let namespace = config.default_namespace.clone();
-    let plugin = config.auth_info.exec.clone();
-    let token = config.auth_info.token.as_ref();
-    let token_expiry = token.and_then(|token| expiry_of(token.expose_secret()));
-    let client = tokio::task::spawn_blocking(move || Client::try_from(config))
-        .await
-        .map_err(|error| ClusterError::Config(format!("cannot create the client: {error}")))?
-        .map_err(|error| to_cluster_error(&error, &server, plugin.as_ref()))?;
+    let client = Client::try_from(config).map_err(|error| to_cluster_error(&error, &server))?;
     Ok(Connection {
         client,
         server,
         context,
         namespace,
         token_expiry,
+        // Credentials that are new and have expired would be fetched for every request.
+        renewal: renewal.filter(|time| !credentials::has_passed(*time)),
     })
 }
 
-/// When a token expires, if it is a JWT.
-/// <https://www.rfc-editor.org/rfc/rfc7519#section-4.1.4>
-fn expiry_of(token: &str) -> Option<Timestamp> {
-    let payload = BASE64_URL_SAFE_NO_PAD
-        .decode(token.split('.').nth(1)?)
-        .ok()?;
-    let claims: serde_json::Value = serde_json::from_slice(&payload).ok()?;
-    Timestamp::from_second(claims["exp"].as_i64()?).ok()
-}
-
-fn to_cluster_error(
-    error: &kube::Error,
-    server: &str,
-    plugin: Option<&ExecConfig>,
-) -> ClusterError {
+fn to_cluster_error(error: &kube::Error, server: &str) -> ClusterError {
     let kube::Error::Auth(error) = error else {
         let message = format!("cannot create a client for {server}: {}", root_cause(error));
         return if is_file_error(error) {
@@ -204,17 +223,6 @@ fn to_cluster_error(
             ClusterError::Config(message)
         };
     };
-    let name = plugin
-        .and_then(|plugin| plugin.command.as_deref())
-        .unwrap_or("user.exec of the kubeconfig");
-    let install_hint = plugin
-        .and_then(|plugin| plugin.install_hint.as_deref())
-        .map_or_default(str::trim);
-    let why = describe_auth(error, name);
-    let install_hint = if install_hint.is_empty() {
-        String::new()
-    } else {
-        format!("; {install_hint}")
-    };
-    ClusterError::Credentials(format!("no credentials for {server}: {why}{install_hint}"))
+    let why = describe_auth(error, "auth-provider of the kubeconfig");
+    ClusterError::Credentials(format!("no credentials for {server}: {why}"))
 }

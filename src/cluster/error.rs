@@ -199,7 +199,7 @@ impl ClusterError {
     /// Converts an error of the client.
     pub(super) fn from_client(error: &kube::Error, server: &str) -> Self {
         if let kube::Error::Auth(error) = error {
-            return Self::Credentials(describe_auth(error, "user.exec of the kubeconfig"));
+            return Self::Credentials(describe_auth(error, "auth-provider of the kubeconfig"));
         }
         Self::Unreachable {
             server: server.to_owned(),

@@ -87,7 +87,29 @@ fn read_merged(value: &OsString) -> Result<Option<Kubeconfig>, ClusterError> {
 }
 
 fn read_file(path: &Path) -> Result<Kubeconfig, ClusterError> {
-    Kubeconfig::read_from(path).map_err(|error| describe(&error, path))
+    let mut kubeconfig = Kubeconfig::read_from(path).map_err(|error| describe(&error, path))?;
+    // For kubectl, an empty value is a missing one. The client has made an empty path that of the
+    // file's directory.
+    kubeconfig.current_context.take_if(|name| name.is_empty());
+    let directory = path.parent().unwrap_or(path);
+    let clear = |file: &mut Option<String>| _ = file.take_if(|file| Path::new(file) == directory);
+    for cluster in kubeconfig
+        .clusters
+        .iter_mut()
+        .flat_map(|one| &mut one.cluster)
+    {
+        clear(&mut cluster.certificate_authority);
+    }
+    for user in kubeconfig
+        .auth_infos
+        .iter_mut()
+        .flat_map(|one| &mut one.auth_info)
+    {
+        clear(&mut user.client_certificate);
+        clear(&mut user.client_key);
+        clear(&mut user.token_file);
+    }
+    Ok(kubeconfig)
 }
 
 /// The names of the contexts, clusters or users; none if the kubeconfig cannot be read.
@@ -128,11 +150,7 @@ pub enum KubeconfigEntry {
 /// Adds a context for `--server` if the kubeconfig has no current one.
 fn add_server(kubeconfig: &mut Kubeconfig, args: &ConnectArgs) {
     const NAME: &str = "from-flags";
-    let usable = args.context.is_some()
-        || kubeconfig
-            .current_context
-            .as_ref()
-            .is_some_and(|name| !name.is_empty());
+    let usable = args.context.is_some() || kubeconfig.current_context.is_some();
     if args.server.is_none() || usable {
         return;
     }
@@ -165,10 +183,7 @@ fn in_cluster(args: &ConnectArgs) -> Option<Config> {
 }
 
 fn context(kubeconfig: &Kubeconfig, args: &ConnectArgs) -> Result<Context, ClusterError> {
-    let current = kubeconfig
-        .current_context
-        .as_ref()
-        .filter(|name| !name.is_empty());
+    let current = kubeconfig.current_context.as_ref();
     let name = args.context.as_ref().or(current).ok_or_else(|| {
         ClusterError::Config(
             "the kubeconfig has no current context; choose one with --context or `kubectl config \
@@ -231,11 +246,12 @@ fn apply_overrides(cluster: &mut Cluster, user: &mut AuthInfo, args: &ConnectArg
     if args.insecure_skip_tls_verify {
         cluster.insecure_skip_tls_verify = Some(true);
     }
+    if args.disable_compression {
+        cluster.disable_compression = Some(true);
+    }
     if let Some(token) = &args.token {
-        *user = AuthInfo {
-            token: Some(token.clone().into()),
-            ..AuthInfo::default()
-        };
+        forget_tokens(user);
+        user.token = Some(token.clone().into());
     }
     if let Some(file) = &args.client_certificate {
         user.client_certificate = Some(file.clone());
@@ -249,6 +265,13 @@ fn apply_overrides(cluster: &mut Cluster, user: &mut AuthInfo, args: &ConnectArg
     if let (Prompts::Never, Some(plugin)) = (args.prompts, &mut user.exec) {
         plugin.interactive_mode = Some(ExecInteractiveMode::Never);
     }
+}
+
+/// Removes all that would be sent in the header `Authorization`.
+fn forget_tokens(user: &mut AuthInfo) {
+    (user.token, user.token_file) = (None, None);
+    (user.username, user.password) = (None, None);
+    (user.exec, user.auth_provider) = (None, None);
 }
 
 fn impersonate(user: &mut AuthInfo, args: &ConnectArgs) {
@@ -294,8 +317,9 @@ fn config(
         .ok_or_else(|| {
             ClusterError::Config(format!("`{server}` is not the address of an API server"))
         })?;
-    // Like kubectl. A certificate that rustls cannot load must not stand in the way of a proxy.
+    // Like kubectl, use no credentials without TLS.
     if url.scheme_str() == Some("http") {
+        forget_tokens(&mut user);
         user.client_certificate = None;
         user.client_certificate_data = None;
         user.client_key = None;

@@ -4,6 +4,7 @@
 
 mod api;
 mod connect;
+mod credentials;
 mod error;
 mod exec;
 mod kubeconfig;
@@ -59,12 +60,18 @@ const METADATA: &str =
 /// The pauses before a failed read is retried; after these, it is reported.
 const RETRY_PAUSES: [Duration; 2] = [Duration::from_millis(250), Duration::from_secs(1)];
 
+/// How often a read is repeated if the server says when to. As in kubectl.
+const MAX_DEFERRALS: usize = 10;
+
 /// A connection to a cluster.
 pub struct Cluster {
     client: RefCell<Client>,
     /// The flags with which the credentials are loaded again.
     reconnect: Option<Box<ConnectArgs>>,
     token_expiry: Cell<Option<jiff::Timestamp>>,
+    renewal: retry::Renewal,
+    /// No request is sent before this time, which the server has asked for.
+    not_before: Cell<Option<Instant>>,
     errors: retry::RecentErrors,
     server: String,
     context: Option<String>,
@@ -97,16 +104,16 @@ impl Cluster {
     /// If there is no usable cluster or no credentials. No request is sent yet.
     pub async fn connect(args: &ConnectArgs) -> Result<Self, ClusterError> {
         let connection = connect::connect(args).await?;
-        // The current context may change during a run, and the terminal may be gone.
+        // The current context may change during a run.
         let reconnect = ConnectArgs {
             context: connection.context.clone().or(args.context.clone()),
-            prompts: Prompts::Never,
             ..args.clone()
         };
         let timeout = args.request_timeout;
         Ok(Self {
             reconnect: Some(Box::new(reconnect)),
             token_expiry: Cell::new(connection.token_expiry),
+            renewal: retry::Renewal::new(connection.renewal, args.prompts),
             server: connection.server,
             context: connection.context,
             timeout: (!timeout.is_zero()).then_some(timeout),
@@ -128,6 +135,8 @@ impl Cluster {
             client: RefCell::new(client),
             reconnect: None,
             token_expiry: Cell::default(),
+            renewal: retry::Renewal::default(),
+            not_before: Cell::default(),
             errors: retry::RecentErrors::default(),
             server: "test".to_owned(),
             context: None,
@@ -167,7 +176,14 @@ impl Cluster {
         self.has_route_lasted.take()
     }
 
-    fn client(&self) -> Client {
+    /// The client, once it may send a request with valid credentials.
+    async fn client(&self) -> Client {
+        if let Some(time) = self.not_before.get().filter(|time| *time > Instant::now()) {
+            tokio::time::sleep_until(time).await;
+        }
+        if self.renewal.is_due() {
+            Box::pin(self.renew_credentials()).await;
+        }
         self.client.borrow().clone()
     }
 
@@ -206,13 +222,21 @@ impl Cluster {
         accept: &'static str,
         action: &str,
     ) -> Result<Bytes, ClusterError> {
-        for pause in RETRY_PAUSES {
-            match self.get_once(path, accept, action).await {
-                Err(error) if error.is_transient() => tokio::time::sleep(pause).await,
+        let (mut pauses, mut deferrals) = (RETRY_PAUSES.into_iter(), 0);
+        loop {
+            let error = match self.get_once(path, accept, action).await {
+                Err(error) if error.is_transient() => error,
                 done => return done,
+            };
+            let is_deferred = self.not_before.get() > Some(Instant::now());
+            if is_deferred && deferrals < MAX_DEFERRALS {
+                deferrals += 1;
+            } else if let Some(pause) = pauses.next().filter(|_| !is_deferred) {
+                tokio::time::sleep(pause).await;
+            } else {
+                return Err(error);
             }
         }
-        self.get_once(path, accept, action).await
     }
 
     async fn get_once(
@@ -241,13 +265,17 @@ impl Cluster {
             request.uri().path().to_owned(),
             Instant::now(),
         );
+        let client = self.client().await;
         let exchange = async {
-            let response = self
-                .client()
+            let response = client
                 .send(request)
                 .await
                 .map_err(|error| ClusterError::from_client(&error, &self.server))?;
             let code = response.status();
+            // That of an eviction is about a PDB, and not about the server.
+            if !code.is_success() && !path.ends_with("/eviction") {
+                self.defer_requests(response.headers());
+            }
             let body = response.into_body().collect().await.map_err(|error| {
                 ClusterError::Unreachable {
                     server: self.server.clone(),
@@ -273,6 +301,17 @@ impl Cluster {
             ClusterError::from_response(code, wire::read_status(&body), action, &self.server);
         self.errors.note(Some(&error));
         Err(error)
+    }
+
+    /// Obeys `Retry-After`, unless that exceeds the time that the user is willing to wait.
+    fn defer_requests(&self, headers: &http::HeaderMap) {
+        let value = headers.get(header::RETRY_AFTER);
+        let seconds = value.and_then(|value| value.to_str().ok()?.parse::<u16>().ok());
+        let delay = seconds.map(|seconds| Duration::from_secs(seconds.into()));
+        if let Some(delay) = delay.filter(|delay| self.timeout.is_none_or(|own| *delay <= own)) {
+            let time = Some(Instant::now() + delay);
+            self.not_before.set(self.not_before.get().max(time));
+        }
     }
 
     async fn with_timeout<T>(

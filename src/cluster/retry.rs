@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::{Cause, Cluster, ClusterError, connect};
+use super::{Cause, Cluster, ClusterError, ConnectArgs, Prompts, connect, credentials};
 
 /// How long an API server may be away or overloaded. No error is retried for longer.
 const MAX_ABSENCE: Duration = Duration::from_mins(5);
@@ -104,6 +104,29 @@ impl RecentErrors {
     }
 }
 
+/// The renewal of credentials that expire.
+#[derive(Default)]
+pub(super) struct Renewal {
+    at: Cell<Option<jiff::Timestamp>>,
+    prompts: Prompts,
+    /// Concurrent requests share one renewal.
+    lock: tokio::sync::Mutex<()>,
+}
+
+impl Renewal {
+    pub(super) fn new(at: Option<jiff::Timestamp>, prompts: Prompts) -> Self {
+        Self {
+            at: Cell::new(at),
+            prompts,
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn is_due(&self) -> bool {
+        self.at.get().is_some_and(credentials::has_passed)
+    }
+}
+
 impl Cluster {
     /// The error of the latest request, if it may pass. Right after an operation has failed, it
     /// shows whether the API server was the cause.
@@ -130,7 +153,8 @@ impl Cluster {
             return false;
         }
         if kind == Passing::Credentials {
-            Box::pin(self.reload_credentials()).await;
+            // The terminal may be gone.
+            Box::pin(self.reconnect(Prompts::Never)).await;
         }
         tokio::time::sleep(RETRY_INTERVAL).await;
 
@@ -150,10 +174,22 @@ impl Cluster {
         self.errors.time_lost.get()
     }
 
+    /// If that fails, the server rejects the next request, which has the better message.
+    pub(super) async fn renew_credentials(&self) {
+        let _only = self.renewal.lock.lock().await;
+        if self.renewal.is_due() {
+            self.reconnect(self.renewal.prompts).await;
+        }
+    }
+
     /// Replaces the client with one from the present kubeconfig, unless that names another server.
-    async fn reload_credentials(&self) {
+    async fn reconnect(&self, prompts: Prompts) {
         let Some(args) = &self.reconnect else {
             return;
+        };
+        let args = &ConnectArgs {
+            prompts,
+            ..ConnectArgs::clone(args)
         };
         let last_reload = &self.errors.last_reload;
         if last_reload
@@ -170,6 +206,7 @@ impl Cluster {
         {
             self.client.replace(connection.client);
             self.token_expiry.set(connection.token_expiry);
+            self.renewal.at.set(connection.renewal);
         }
     }
 }

@@ -39,7 +39,7 @@ pub enum Obstacle {
 impl fmt::Display for Obstacle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Forbidden => write!(f, "forbidden: create pods/exec"),
+            Self::Forbidden => write!(f, "forbidden: get and create pods/exec"),
             Self::NoProgram { container, program } => {
                 write!(f, "container {container} has no {program}")
             }

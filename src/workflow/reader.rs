@@ -134,7 +134,7 @@ impl<'a> Reader<'a> {
             .any(|probe| probe.obstacle == Some(Obstacle::Forbidden))
         {
             let message =
-                "missing permission to create pods/exec, so the members cannot be queried";
+                "missing permission to get and create pods/exec, so the members cannot be queried";
             return Err(Failure::unchanged(FailureKind::Unreachable, message).hint(RBAC_HINT));
         }
         Ok(collected)

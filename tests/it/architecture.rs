@@ -459,6 +459,8 @@ fn each_dependency_is_used_in_one_module() {
     let mut readers = uses_outside("main", &clocks);
     // It detects a suspend, during which tokio's clock stops.
     readers.retain(|reader| !reader.starts_with("src/cluster/stopwatch.rs"));
+    // Credentials expire by the real clock.
+    readers.retain(|reader| !reader.starts_with("src/cluster/credentials.rs"));
     report(&readers, "the current time is passed as a parameter");
 }
 

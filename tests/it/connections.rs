@@ -105,10 +105,10 @@ fn invalid_kubeconfigs() {
     error: cannot create a client for https://127.0.0.1:1: a.pem cannot be read: No such file or directory (os error 2)
     hint: check the file with `kubectl config view`, or pass another one with --kubeconfig
     ");
-    assert_snapshot!(with(&kubeconfig("http://127.0.0.1:1", "{tokenFile: /nothing}"), &[]), @"
+    assert_snapshot!(with(&kubeconfig("https://127.0.0.1:1", "{tokenFile: /nothing}"), &[]), @"
     exit code 7
     --- stderr
-    error: no credentials for http://127.0.0.1:1: /nothing cannot be read: No such file or directory (os error 2)
+    error: no credentials for https://127.0.0.1:1: /nothing cannot be read: No such file or directory (os error 2)
     hint: check that `kubectl get pods` works; `kubectl config view --minify` shows the credential settings
     ");
 }

@@ -13,6 +13,7 @@ mod examples;
 mod inflated;
 mod journals;
 mod krew;
+mod like_kubectl;
 mod lists;
 mod offline;
 mod owners;

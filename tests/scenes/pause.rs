@@ -59,6 +59,7 @@ impl Promoting {
             prints(state.replace("status:up", "status:down"))
         });
         scene.cluster(|cluster| cluster.max_pods = 2);
+        scene.renew_token("first");
 
         let failover = words("promote redis --failover --to 1 --accept-loss any --yes");
         let running = start(&scene, &[&failover[..], flags].concat());
@@ -321,9 +322,8 @@ fn fail_primary(scene: &Scene) {
 
 /// The primary fails while the migration of a replica is suspended before its copy.
 fn failure_during_migration(journal: &str) -> (Scene, Running) {
-    let mut scene = postgres();
+    let scene = postgres();
     scene.cluster(|cluster| cluster.make_node("node-4"));
-    scene.install_mover();
     set_unresponsive(&scene, &[]);
     let line = format!("migrate db-2 --to node-4 --yes --journal {journal}");
     let migration = scene.start(&words(&line));

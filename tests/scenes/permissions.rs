@@ -377,9 +377,8 @@ const CHANGE: [&str; 4] = ["status", "status-cluster", "change", "journal"];
 
 #[test]
 fn migration_of_local_volumes_needs_exactly_the_documented_roles() {
-    let mut scene = postgres();
-    scene.install_mover();
-    let mut required = checked_permissions(&scene, "own/kubectl-stateful migrate db-2");
+    let scene = postgres();
+    let mut required = checked_permissions(&scene, "kubectl-stateful migrate db-2");
     // It is listed after the run has started.
     required.insert(Permission::new(
         "list",
@@ -392,9 +391,8 @@ fn migration_of_local_volumes_needs_exactly_the_documented_roles() {
 
 #[test]
 fn debug_and_its_copy_need_no_further_role() {
-    let mut scene = postgres();
-    scene.install_mover();
-    let required = checked_permissions(&scene, "own/kubectl-stateful debug db-2 --copy");
+    let scene = postgres();
+    let required = checked_permissions(&scene, "kubectl-stateful debug db-2 --copy");
     let granted = documented(&[&CHANGE[..], &["copy", "snapshots-cluster"]].concat());
     assert_eq!(&(&required - &granted) - &only_reviewed(), BTreeSet::new());
 }
@@ -527,12 +525,12 @@ fn no_pod_is_safe_to_stop_without_exec() {
     let report = scene.status("db");
     for row in rows(&report) {
         let why = row["role"]["unknown"].as_str().unwrap();
-        assert!(why.contains("forbidden: create pods/exec"), "{why}");
+        assert!(why.contains("forbidden: get and create pods/exec"), "{why}");
         assert_eq!(row["safe"]["answer"], "unknown", "{}", short(&report));
     }
     assert_eq!(
         finding(&report, "not-read")["message"],
-        "missing permission to create pods/exec: roles unknown"
+        "missing permission to get and create pods/exec: roles unknown"
     );
     assert!(
         !report.to_string().contains("--failover"),
@@ -549,7 +547,7 @@ fn no_pod_is_safe_to_stop_without_exec() {
             .run(&[command, &["--dry-run"]].concat())
             .expect_exit(7);
         assert!(
-            output.contains("missing permission to create pods/exec")
+            output.contains("missing permission to get and create pods/exec")
                 && !output.contains("fail over"),
             "{output:?}"
         );

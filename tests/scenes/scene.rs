@@ -13,7 +13,6 @@ use super::distance::Distance;
 use super::exec::{Answer, Call};
 use super::fault::{Fault, PlannedFault};
 use super::fixes::{self, Attempt};
-use super::nodes::ARCHITECTURE;
 use super::program::{Home, PROGRAM, kubeconfig, require_program};
 use super::request::{ApiRequest, Permission};
 use super::running::{Output, Running};
@@ -172,22 +171,6 @@ impl Scene {
             .collect()
     }
 
-    /// Installs the program with the mover beside it. Nothing runs the mover: it is the header of a
-    /// static program.
-    pub(crate) fn install_mover(&mut self) {
-        let mut mover = vec![0; 64 + 56];
-        mover[..6].copy_from_slice(b"\x7fELF\x02\x01");
-        let machine = if ARCHITECTURE == "arm64" { 183 } else { 62 };
-        (mover[18], mover[32], mover[54], mover[56], mover[64]) = (machine, 64, 56, 1, 1);
-        self.home
-            .file(&format!("own/stateful-mover-linux-{ARCHITECTURE}"), mover);
-        // A file that this process itself has written can be busy.
-        let mut copy = self.home.command("sh");
-        copy.args(["-c", r#"ln "$0" own 2>/dev/null || cp "$0" own"#, PROGRAM]);
-        self.finish(copy, &mpsc::channel().1).expect_exit(0);
-        self.program = self.home.path("own/kubectl-stateful");
-    }
-
     /// Runs another build of the program from now on.
     pub(crate) fn use_program(&mut self, program: PathBuf) {
         self.program = program;
@@ -208,9 +191,6 @@ impl Scene {
     fn try_on_copy(&self, attempt: &Attempt) -> Option<Output> {
         let mut copy = self.copy();
         copy.program.clone_from(&self.program);
-        if attempt.args[0] == "migrate" {
-            copy.install_mover();
-        }
         copy_files(&self.home.path(".local"), &copy.home.path(".local"));
         copy.state().forbidden.clone_from(&self.state().forbidden);
         copy.state().denies = self.state().denies;
@@ -297,11 +277,11 @@ impl Scene {
 
     /// Writes a token into the kubeconfig, and makes the API server reject all others.
     pub(crate) fn renew_token(&self, token: &str) {
-        let server = format!("http://127.0.0.1:{}", self.server.lock().unwrap().port);
-        self.home.file(
-            ".kube/config",
-            kubeconfig(&server, &format!("{{token: {token}}}")),
-        );
+        let server = format!("https://127.0.0.1:{}", self.server.lock().unwrap().port);
+        self.home.file(".kube/ca.pem", &super::tls::TLS.authority);
+        let config = kubeconfig(&server, &format!("{{token: {token}}}"));
+        let config = config.replace("{server:", "{certificate-authority: ca.pem, server:");
+        self.home.file(".kube/config", config);
         self.state().token = Some(token.to_owned());
     }
 

@@ -16,6 +16,7 @@ use hyper::header::{
 use hyper::{Method, Request, Response, StatusCode, service::service_fn};
 use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::oneshot;
 use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 
@@ -25,6 +26,7 @@ use super::distance::{Distance, travel};
 use super::exec::{Answer, Call, PROTOCOL, prints, respond, restore_command, unreachable};
 use super::fault::{FaultResponse, Interference, KillCondition, PlannedFault};
 use super::request::{ApiRequest, Permission, Target};
+use super::tls::{HANDSHAKE, TLS};
 
 type Exec = Box<dyn FnMut(&mut Cluster, &Call) -> Option<Answer> + Send>;
 
@@ -114,12 +116,29 @@ async fn serve(listener: TcpListener, state: &Arc<Mutex<ServerState>>) {
     loop {
         let (stream, _) = listener.accept().await.unwrap();
         let state = Arc::clone(state);
-        let service = service_fn(move |request| answer(Arc::clone(&state), request));
-        let connection = hyper::server::conn::http1::Builder::new()
-            .serve_connection(TokioIo::new(stream), service);
-        // The program may have been killed.
-        tokio::spawn(async { _ = connection.with_upgrades().await });
+        // The port serves both HTTP and HTTPS.
+        tokio::spawn(async move {
+            let mut first = [0];
+            if stream.peek(&mut first).await.is_err() || first != [HANDSHAKE] {
+                return serve_connection(stream, state).await;
+            }
+            let acceptor = tokio_rustls::TlsAcceptor::from(Arc::clone(&TLS.server));
+            if let Ok(stream) = acceptor.accept(stream).await {
+                serve_connection(stream, state).await;
+            }
+        });
     }
+}
+
+async fn serve_connection(
+    stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
+    state: Arc<Mutex<ServerState>>,
+) {
+    let service = service_fn(move |request| answer(Arc::clone(&state), request));
+    let connection =
+        hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(stream), service);
+    // The program may have been killed.
+    _ = connection.with_upgrades().await;
 }
 
 async fn answer(
@@ -450,6 +469,7 @@ fn serve_object(
         (&Method::PATCH, "") if resource == "nodes" => {
             cluster.patch_node(&path, &request.patch()?, request.parameter("fieldManager"))
         }
+        (&Method::PUT, "") if request.is_dry_run() => Ok(request.body.clone()),
         (&Method::PATCH, "" | "resize") => cluster.patch(&path, &request.patch()?),
         (&Method::DELETE, "")
             if resource == "persistentvolumeclaims"

@@ -2,6 +2,7 @@
 //! input (`model/script.rs`).
 
 mod passwords;
+mod process;
 mod shell;
 mod standby;
 mod timeouts;
@@ -11,15 +12,14 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
-use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Status;
-use kube::Api;
-use kube::api::{AttachParams, AttachedProcess};
+use kube::api::AttachParams;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
 pub(super) use passwords::SharedPasswords;
+use process::Process;
 pub(super) use shell::IdleShells;
 pub(crate) use standby::{StandbyShell, StandbyShells};
 pub(crate) use timeouts::RecentTimeouts;
@@ -34,9 +34,6 @@ const MAX_OUTPUT_BYTES: u64 = 4 * 1024 * 1024;
 
 /// The maximum length of a line of a streaming command.
 const MAX_LINE_BYTES: u64 = 1024 * 1024;
-
-/// Holds a whole script. With the client's default, it would be sent in messages of 1 KiB.
-const STDIN_BUFFER_BYTES: usize = 64 * 1024;
 
 /// Maximum time between two lines of a streaming command. After that, the connection counts as
 /// dropped.
@@ -353,26 +350,27 @@ impl Cluster {
         }: &ExecRequest<'_>,
         argv: &[String],
         has_input: bool,
-    ) -> Result<AttachedProcess, ExecError> {
+    ) -> Result<Process, ExecError> {
         let before = self.traffic.get();
         self.traffic.set(Traffic {
             requests: before.requests + 1,
             ..before
         });
-        let pods: Api<Pod> = Api::namespaced(self.client(), namespace.as_str());
         let params = AttachParams::default()
             .container(container.as_str())
-            .stdin(has_input)
-            .max_stdin_buf_size(STDIN_BUFFER_BYTES);
-        let attached = pods
+            .stdin(has_input);
+        let request = kube::core::Request::new(format!("/api/v1/namespaces/{namespace}/pods"))
             .exec(pod.as_str(), argv, &params)
-            .await
-            .map_err(|error| to_exec_error(&error, &self.server));
+            .map_err(|error| ExecError::Refused(error.to_string()))?;
+        let attached = match self.client().await.connect(request).await {
+            Ok(connection) => Ok(Process::new(connection, has_input)),
+            Err(error) => Err(to_exec_error(&error, &self.server)),
+        };
 
         // Other errors may come from the kubelet. If the API server is away, the next read shows
         // it.
         if matches!(attached, Err(ExecError::Forbidden)) {
-            let action = "create pods/exec".to_owned();
+            let action = "get and create pods/exec".to_owned();
             self.errors.note(Some(&ClusterError::Forbidden { action }));
         } else {
             self.errors.note(None);
@@ -389,15 +387,15 @@ fn seconds_in_container(timeout: Duration) -> u64 {
 
 /// A running command, and the script that it reads first.
 struct RunningCommand {
-    process: AttachedProcess,
+    process: Process,
     exit_code: LocalBoxFuture<'static, Result<i32, ExecError>>,
     script: Option<String>,
 }
 
 impl RunningCommand {
-    fn new(mut process: AttachedProcess, script: Option<String>) -> Self {
+    fn new(mut process: Process, script: Option<String>) -> Self {
         Self {
-            exit_code: exit_code(process.take_status()).boxed_local(),
+            exit_code: exit_code(process.status.take()).boxed_local(),
             process,
             script,
         }
@@ -415,7 +413,7 @@ impl RunningCommand {
             exit_code,
             script,
         } = self;
-        let stdin = process.stdin();
+        let stdin = process.stdin.take();
         let (running, mut ended) = watch::channel(());
         let write = async {
             let mut stdin = stdin?;
@@ -431,13 +429,12 @@ impl RunningCommand {
             Some(stdin)
         };
         let (stdout, stderr) = (
-            read(process.stdout(), on_line),
-            read(process.stderr(), |_| ()),
+            read(process.stdout.take(), on_line),
+            read(process.stderr.take(), |_| ()),
         );
         let finish = async {
             let _running = running;
-            // At the same time: a full buffer blocks the others, and no stream ends if the
-            // connection is lost.
+            // At the same time: a full buffer blocks the others.
             tokio::try_join!(exit_code, stdout, stderr)
         };
         let (_open, result) = tokio::join!(write, finish);
@@ -455,14 +452,14 @@ impl RunningCommand {
             exit_code,
             script: _,
         } = self;
-        let stdin = process.stdin();
+        let stdin = process.stdin.take();
         let (running, mut ended) = watch::channel(());
         let write = async {
             let mut stdin = stdin?;
             write_until(&mut ended, stdin.write_all(text)).await;
             Some(stdin)
         };
-        let (stdout, stderr) = (process.stdout(), process.stderr());
+        let (stdout, stderr) = (process.stdout.take(), process.stderr.take());
         let read_stdout = async {
             let Some(stdout) = stdout else { return Ok(()) };
             let mut stdout = BufReader::new(stdout);
@@ -494,9 +491,8 @@ impl RunningCommand {
     }
 }
 
-/// Writes to a command until the sender of `ended` is dropped: the client's stream blocks forever
-/// once the command has ended. Errors are ignored, because the status of the command has the
-/// reason.
+/// Writes to a command until the sender of `ended` is dropped. Errors are ignored, because the
+/// status of the command has the reason.
 async fn write_until(
     ended: &mut watch::Receiver<()>,
     write: impl Future<Output = std::io::Result<()>>,
@@ -584,9 +580,9 @@ async fn read_lines(
 
 /// The exit code. Without a status the connection was lost, and the result of the command is
 /// unknown.
-async fn exit_code(status: Option<impl Future<Output = Option<Status>>>) -> Result<i32, ExecError> {
+async fn exit_code(status: Option<oneshot::Receiver<Status>>) -> Result<i32, ExecError> {
     let status = match status {
-        Some(status) => status.await,
+        Some(status) => status.await.ok(),
         None => None,
     };
     let lost = || ExecError::Lost("the connection dropped before the command ended".to_owned());

@@ -9,10 +9,11 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::{LocalBoxFuture, try_join};
-use kube::api::AttachedProcess;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 
-use super::{ExecError, ExecRequest, Received, exit_code, read_lines, seconds_in_container};
+use super::{
+    ExecError, ExecRequest, Process, Received, exit_code, read_lines, seconds_in_container,
+};
 use crate::cluster::{Cluster, Stopwatch};
 use crate::model::{Answer, Obstacle, Pod, Probe, Script, Uid};
 
@@ -57,7 +58,7 @@ struct Shell {
     stderr: Box<dyn AsyncRead + Unpin>,
     exit_code: LocalBoxFuture<'static, Result<i32, ExecError>>,
     /// Closes the connection when it is dropped.
-    _process: AttachedProcess,
+    _process: Process,
 }
 
 impl Shell {
@@ -80,7 +81,7 @@ impl Shell {
                 read_lines(&mut self.stdout, receive),
                 read_lines(&mut self.stderr, is_last)
             ));
-            // If the connection is lost, no stream ends, and only the exit code has the reason.
+            // If the connection is lost, only the exit code has the reason.
             loop {
                 tokio::select! {
                     _ = &mut write, if !is_sent => is_sent = true,
@@ -188,9 +189,11 @@ impl Cluster {
                 true,
             )
             .await?;
-        let (Some(stdin), Some(stdout), Some(stderr)) =
-            (process.stdin(), process.stdout(), process.stderr())
-        else {
+        let (Some(stdin), Some(stdout), Some(stderr)) = (
+            process.stdin.take(),
+            process.stdout.take(),
+            process.stderr.take(),
+        ) else {
             return Err(ExecError::Lost(
                 "the command has no standard streams".to_owned(),
             ));
@@ -202,7 +205,7 @@ impl Cluster {
             stdin: Box::new(stdin),
             stdout: Box::new(stdout),
             stderr: Box::new(stderr),
-            exit_code: exit_code(process.take_status()).boxed_local(),
+            exit_code: exit_code(process.status.take()).boxed_local(),
             _process: process,
         })
     }

@@ -5,3 +5,4 @@ pub(crate) mod reports;
 pub(crate) mod sample;
 pub(crate) mod server;
 pub(crate) mod simulation;
+pub(crate) mod tls;

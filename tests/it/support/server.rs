@@ -2,10 +2,12 @@
 //!
 //! It simulates only the transport. The behaviour of controllers is tested on real clusters.
 
-use std::io::{BufRead, BufReader, Write};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
+
+use super::tls::{HANDSHAKE, TLS};
 
 /// A received request.
 #[derive(Clone, Debug)]
@@ -48,7 +50,7 @@ impl Server {
         std::thread::spawn(move || {
             for stream in listener.incoming().flatten() {
                 let (reply, log) = (Arc::clone(&reply), Arc::clone(&log));
-                std::thread::spawn(move || serve(stream, &*reply, &log));
+                std::thread::spawn(move || accept(stream, &*reply, &log));
             }
         });
         Self { port, requests }
@@ -68,10 +70,23 @@ impl Server {
     }
 }
 
-fn serve(mut stream: TcpStream, reply: &dyn Fn(&Request) -> Reply, log: &Mutex<Vec<Request>>) {
-    let mut lines = BufReader::new(stream.try_clone().unwrap())
-        .lines()
-        .map_while(Result::ok);
+/// The port serves both HTTP and HTTPS.
+fn accept(stream: TcpStream, reply: &dyn Fn(&Request) -> Reply, log: &Mutex<Vec<Request>>) {
+    let mut first = [0];
+    if stream.peek(&mut first).is_ok() && first == [HANDSHAKE] {
+        let tls = rustls::ServerConnection::new(Arc::clone(&TLS.server)).unwrap();
+        serve(rustls::StreamOwned::new(tls, stream), reply, log);
+    } else {
+        serve(stream, reply, log);
+    }
+}
+
+fn serve(
+    mut stream: impl Read + Write,
+    reply: &dyn Fn(&Request) -> Reply,
+    log: &Mutex<Vec<Request>>,
+) {
+    let mut lines = BufReader::new(&mut stream).lines().map_while(Result::ok);
     let Some(first) = lines.next() else { return };
     let path = first.split(' ').nth(1).unwrap_or_default().to_owned();
     let request = Request {

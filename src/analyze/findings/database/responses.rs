@@ -212,7 +212,7 @@ pub(crate) fn find_unqueried(
             ),
             Obstacle::Forbidden => (
                 Code::NotRead,
-                "missing permission to create pods/exec".to_owned(),
+                "missing permission to get and create pods/exec".to_owned(),
                 "the servers are queried inside their pods, and may be well",
             ),
         };
