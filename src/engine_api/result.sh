@@ -3,6 +3,7 @@
 #   ok [VALUE]        it is done, by this script or before
 #   ok warning: TEXT  the same, and the run ends with this warning
 #   again [REASON]    not yet: repeating the script may help, and does no harm
+#   more [REASON]     a part is done: the script is repeated at once
 #   failed [REASON]   refused: repeating the script does not help
 #   unknown [REASON]  it is unknown what was changed, as after a script that ends without a result
 set -eu
@@ -27,6 +28,7 @@ result() {
 # Keep a value in a variable first: `ok "$(program)"` would hide that the program failed.
 ok() { result ok "$@"; exit 0; }
 again() { result again "$@"; exit 1; }
+more() { result more "$@"; exit 1; }
 failed() { result failed "$@"; exit 1; }
 unknown() { result unknown "$@"; exit 1; }
 login_rejected() { failed "$@"; }

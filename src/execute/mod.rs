@@ -220,7 +220,7 @@ fn why_skipped(
     let is_last_attempt = unknown_outcomes + 1 == MAX_ATTEMPTS;
     match error {
         SendError::Refused(why) | SendError::CopyOutdated(why) => Some(why.clone()),
-        SendError::RetryLater(why) => is_late.then(|| why.clone()),
+        SendError::RetryLater(why) | SendError::Unfinished(why) => is_late.then(|| why.clone()),
         SendError::OutcomeUnknown(why) => (is_late || is_last_attempt).then(|| why.clone()),
     }
 }
@@ -419,7 +419,12 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
                         why,
                     });
                 }
-                Err((index, SendError::OutcomeUnknown(why) | SendError::RetryLater(why))) => {
+                Err((
+                    index,
+                    SendError::OutcomeUnknown(why)
+                    | SendError::RetryLater(why)
+                    | SendError::Unfinished(why),
+                )) => {
                     (self.options.report)(Event::Retrying {
                         step: part.start + index,
                         why,
@@ -745,6 +750,13 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
                     return Err(StopReason::Failed { step: index, why });
                 }
                 Err(SendError::CopyOutdated(why)) => return self.repeat_final_copy(wait, why),
+                Err(SendError::Unfinished(why)) => {
+                    wait.set_reason(why, None);
+                    (unknown_outcomes, failing_since) = (0, None);
+                    self.wait_for_next_attempt(&wait, Duration::ZERO, started)
+                        .await?;
+                    continue;
+                }
                 Err(SendError::RetryLater(why)) => {
                     wait.set_reason(why, None);
                     self.diagnose(&mut wait, || Awaited::by_effect(&step.effect))
@@ -752,33 +764,8 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
                     unknown_outcomes = 0;
                     failing_since = None;
 
-                    // A drain can take hours, and each attempt may start a JVM.
-                    let backoff = (started.elapsed() / 5)
-                        .max(attempt.elapsed())
-                        .clamp(FIRST_PAUSE, MAX_BACKOFF);
-                    // A command in a container is more expensive than a request to the API server.
-                    let shortest = if matches!(
-                        step.effect,
-                        Effect::Relocate { .. } | Effect::Rebind(_) | Effect::Release { .. }
-                    ) {
-                        Duration::ZERO
-                    } else {
-                        FIRST_PAUSE
-                    };
-                    let delay = match self.downtime_interval(&wait) {
-                        Some(interval) => interval.max(shortest),
-                        // A route must not stay open for long after its server has failed.
-                        None if matches!(step.effect, Effect::EarlyRoute { .. }) => {
-                            backoff.min(MAX_PAUSE / 2)
-                        }
-                        None => backoff,
-                    };
-                    self.wait(&wait, delay).await?;
-
-                    // The roles may have changed while this step waited.
-                    if started.elapsed() > MAX_CHECK_AGE {
-                        self.last_attempt = None;
-                    }
+                    let delay = self.delay_of_retry(&wait, step, started, attempt);
+                    self.wait_for_next_attempt(&wait, delay, started).await?;
                     continue;
                 }
                 Err(SendError::OutcomeUnknown(why)) => why,
@@ -797,6 +784,49 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             self.pause(index, pause).await?;
             pause = (pause * 2).min(MAX_PAUSE);
         }
+    }
+
+    /// The pause after an `attempt` of a step that cannot be applied yet.
+    fn delay_of_retry(
+        &self,
+        wait: &Wait,
+        step: &Step,
+        started: Instant,
+        attempt: Instant,
+    ) -> Duration {
+        // A drain can take hours, and each attempt may start a JVM.
+        let backoff = (started.elapsed() / 5)
+            .max(attempt.elapsed())
+            .clamp(FIRST_PAUSE, MAX_BACKOFF);
+        // A command in a container is more expensive than a request to the API server.
+        let shortest = if matches!(
+            step.effect,
+            Effect::Relocate { .. } | Effect::Rebind(_) | Effect::Release { .. }
+        ) {
+            Duration::ZERO
+        } else {
+            FIRST_PAUSE
+        };
+        match self.downtime_interval(wait) {
+            Some(interval) => interval.max(shortest),
+            // A route must not stay open for long after its server has failed.
+            None if matches!(step.effect, Effect::EarlyRoute { .. }) => backoff.min(MAX_PAUSE / 2),
+            None => backoff,
+        }
+    }
+
+    async fn wait_for_next_attempt(
+        &mut self,
+        wait: &Wait,
+        delay: Duration,
+        started: Instant,
+    ) -> Result<(), StopReason> {
+        self.wait(wait, delay).await?;
+        // The roles may have changed while this step waited.
+        if started.elapsed() > MAX_CHECK_AGE {
+            self.last_attempt = None;
+        }
+        Ok(())
     }
 
     /// Returns to the final pass of a migration, unless the member has been down for too long.

@@ -147,6 +147,8 @@ pub enum SendError {
     OutcomeUnknown(Text),
     /// It cannot be applied yet: retry until the timeout of the step.
     RetryLater(Text),
+    /// A part of it is applied: continue at once, until the timeout of the step.
+    Unfinished(Text),
     /// The final pass of a migration is outdated: continue with its step.
     CopyOutdated(Text),
 }

@@ -171,6 +171,8 @@ pub enum Outcome {
     Warned(String),
     /// Not yet, with the reason. Repeating the command may help, and does no harm.
     Again(String),
+    /// A part of the work is done, and the next call does the next one.
+    More(String),
     /// The request was refused; retrying will not help.
     Failed(String),
     /// It is unknown whether anything was changed, with the reason.
@@ -178,8 +180,8 @@ pub enum Outcome {
 }
 
 impl Outcome {
-    /// Reads the result of a command. The last line of a script is `ok VALUE`, or `again`, `failed`
-    /// or `unknown` with a reason (`engine_api/result.sh`). Other programs have only an exit code.
+    /// Reads the result of a command. The last line of a script is `ok VALUE`, or another word
+    /// of `engine_api/result.sh` with a reason. Other programs have only an exit code.
     pub fn of(argv: &[String], answer: Answer) -> Self {
         let (exit_code, stdout, stderr) = match answer {
             Answer::Ended {
@@ -217,6 +219,7 @@ impl Outcome {
                 None => Self::Done(rest.to_owned()),
             },
             "again" => Self::Again(reason()),
+            "more" => Self::More(reason()),
             "failed" => Self::Failed(reason()),
             "unknown" => Self::Unknown(reason()),
             _ => Self::Unknown(format!("it ended without a result: {}", last_error(stderr))),

@@ -171,7 +171,10 @@ async fn a_change_is_sent_once_for_every_response() {
         let as_expected = match &sent {
             Err(SendError::Refused(_)) => is_permanent,
             Err(SendError::OutcomeUnknown(_)) => !is_permanent,
-            Err(SendError::RetryLater(_) | SendError::CopyOutdated(_)) | Ok(()) => false,
+            Err(
+                SendError::RetryLater(_) | SendError::Unfinished(_) | SendError::CopyOutdated(_),
+            )
+            | Ok(()) => false,
         };
         assert!(as_expected, "{code}: {sent:?}");
         assert_eq!(

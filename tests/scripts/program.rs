@@ -563,7 +563,10 @@ pub(crate) fn result(argv: &[String], answer: Answer) -> Result<String, Outcome>
     match Outcome::of(argv, answer) {
         Outcome::Done(value) => Ok(value),
         Outcome::Warned(warning) => Ok(format!("warning: {warning}")),
-        other @ (Outcome::Again(_) | Outcome::Failed(_) | Outcome::Unknown(_)) => Err(other),
+        other @ (Outcome::Again(_)
+        | Outcome::More(_)
+        | Outcome::Failed(_)
+        | Outcome::Unknown(_)) => Err(other),
     }
 }
 

@@ -47,7 +47,7 @@ fn run(pod: &Pod, name: &str, arguments: &[&str]) -> Outcome {
     let table = RecipientTable::new(RecipientKind::Members, &members, |_| true);
     let argv = table.add_to(&argv(&operation).unwrap());
     eventually(name, || match Outcome::of(&argv, pod.run(&argv, "")) {
-        Outcome::Again(why) => Err(why),
+        Outcome::Again(why) | Outcome::More(why) => Err(why),
         ended @ (Outcome::Done(_)
         | Outcome::Warned(_)
         | Outcome::Failed(_)

@@ -27,6 +27,6 @@ move_slots() {
     --cluster-pipeline 100 --cluster-yes 2>&1) && return
   code=$?
   # An earlier call has failed within a slot, which blocks all further ones. Without an answer, the tool repairs nothing else.
-  case $output in *'slots are open'*) attempt cli --cluster fix "${host:-127.0.0.1}:$port" </dev/null && again 'an open slot was closed' ;; esac
+  case $output in *'slots are open'*) attempt cli --cluster fix "${host:-127.0.0.1}:$port" </dev/null && more 'an open slot was closed' ;; esac
   exit_on_error "$code" "$output"
 }

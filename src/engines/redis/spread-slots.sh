@@ -19,7 +19,7 @@ if [ "$left" -gt 0 ]; then
   if [ "$number" -gt "$batch" ] || [ "$number" -le 0 ]; then number=$batch; fi
   if [ "$number" -gt "$left" ]; then number=$left; fi
   move_slots "$expected_id" "$target" "$number"
-  again "$((left - number)) slots are left"
+  more "$((left - number)) slots are left"
 fi
 
 # With cluster-allow-replica-migration, they have followed the last slot by themselves.

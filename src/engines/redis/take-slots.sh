@@ -23,4 +23,4 @@ if [ "$number" -gt "$batch" ]; then number=$batch; fi
 if [ "$number" -gt "$left" ]; then number=$left; fi
 require_own_nodes
 move_slots "$giver" "$node_id" "$number"
-again "$((left - number)) slots are left"
+more "$((left - number)) slots are left"

@@ -63,6 +63,7 @@ pub(in crate::engines) fn probe_output(
         Outcome::Done(output) => output,
         other @ (Outcome::Warned(_)
         | Outcome::Again(_)
+        | Outcome::More(_)
         | Outcome::Failed(_)
         | Outcome::Unknown(_)) => {
             panic!("{other:?}")

@@ -329,6 +329,7 @@ fn command_output(cluster: &Cluster, pod: &PodName, outcome: Outcome) -> Result<
             Ok(String::new())
         }
         Outcome::Again(why) => Err(SendError::RetryLater(text!("{pod}: {}", Quote::from(why)))),
+        Outcome::More(why) => Err(SendError::Unfinished(text!("{pod}: {}", Quote::from(why)))),
         Outcome::Failed(why) => Err(SendError::Refused(text!(
             "the command in {pod} failed: {}",
             Quote::from(why)

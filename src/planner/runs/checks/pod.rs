@@ -503,6 +503,7 @@ fn helper_pod_succeeded(situation: &Situation<'_>, name: &str, plan: &Plan) -> V
             let (Outcome::Done(why)
             | Outcome::Warned(why)
             | Outcome::Again(why)
+            | Outcome::More(why)
             | Outcome::Failed(why)
             | Outcome::Unknown(why)) = Outcome::of_script(message, message);
             failed(Quote::from(why))
