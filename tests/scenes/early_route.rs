@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 
 use crate::cluster::Cluster;
 use crate::exchange_sweep::{EXCHANGE, type_command};
+use crate::poolers::with_pool;
 use crate::postgres::on_three_nodes;
 use crate::replication::replicate;
 use crate::report::finding;
@@ -50,6 +51,35 @@ fn start_until(scene: &Scene, command: &[&str], text: &str) -> Running {
     let running = scene.start(command);
     running.wait_for_text(text);
     running
+}
+
+#[test]
+#[ignore = "needs kubectl"]
+fn only_a_pooler_that_is_paused_takes_the_route_away() {
+    for (mode, has_route) in [("session", true), ("transaction", false)] {
+        let scene = with_pool("db-rw", mode);
+        let annotations = json!({"kubectl-stateful.io/keeps-role": null});
+        scene.patch(
+            "statefulsets/db",
+            json!({"metadata": {"annotations": annotations}}),
+        );
+        let probe = json!({"exec": {"command": ["true"]}, "initialDelaySeconds": 30});
+        let pod = json!({"containers": [{"name": "postgres", "readinessProbe": probe}]});
+        let patch = json!({"spec": {"template": {"spec": pod}}});
+        scene
+            .shell(&format!("kubectl patch sts db -n shop -p '{patch}'"))
+            .expect_exit(0);
+        let restart = [
+            "restart",
+            "db-0",
+            "--allow=downtime",
+            "--dry-run",
+            "-o",
+            "json",
+        ];
+        let plan = scene.run(&restart).expect_exit(0);
+        assert_eq!(plan.contains("earlyRoute"), has_route, "{mode}: {plan:?}");
+    }
 }
 
 #[test]

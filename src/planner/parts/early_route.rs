@@ -53,7 +53,9 @@ pub(crate) fn find(situation: &Situation<'_>, member: &PodName) -> Result<EarlyR
     if !situation.topology.has_manual_roles() || situation.engine.promoter.is_none() {
         return Err(Omission::ManagedRoles);
     }
-    if commits::required_replicas(situation, member) > 0 || !pooler::find(situation).is_empty() {
+    if commits::required_replicas(situation, member) > 0
+        || pooler::can_pause_clients(situation, member)
+    {
         return Err(Omission::WritesWait);
     }
     // Only the endpoints show when the pause has ended.
