@@ -41,19 +41,23 @@ impl Deployment {
             && self.claims.iter().any(|(_, own)| own.0 == claim.meta.name)
     }
 
-    /// Puts a command between its stop and its start. The start follows even a failure, because a
-    /// pod cannot mount a volume that is half moved.
-    pub fn while_stopped(&self, command: CommandLine) -> CommandLine {
+    /// Puts commands of the plugin between its stop and its start. They are tried first, because
+    /// its pod cannot return to a cordoned node. The start follows even a failure, because a pod
+    /// cannot mount a volume that is half moved.
+    pub fn while_stopped(&self, commands: &[CommandLine]) -> Option<CommandLine> {
+        let all = commands.iter().cloned().reduce(CommandLine::and)?;
         if self.replicas == 0 {
-            return command;
+            return Some(all);
         }
+        let trial = |command: &CommandLine| command.clone().followed_by("--dry-run=server");
+        let trials = commands.iter().map(trial).reduce(CommandLine::and)?;
         let scale = |replicas: u32| {
             kubectl(
                 "scale deployment {} --replicas {} -n {}",
                 &[&self.meta.name, &replicas, &self.meta.namespace],
             )
         };
-        scale(0).and(command).then(scale(self.replicas))
+        Some(trials.and(scale(0)).and(all).then(scale(self.replicas)))
     }
 }
 

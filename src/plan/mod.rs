@@ -547,6 +547,12 @@ impl Plan {
         matches!(self.goal, Goal::Undo { .. })
     }
 
+    /// Whether it moves a volume of a member without a pod, or a PVC without a StatefulSet.
+    pub fn moves_unused_volume(&self) -> bool {
+        self.stage(Stage::Swap)
+            .is_some_and(|(_, relocation)| relocation.is_absent)
+    }
+
     /// Whether writes are down before it starts, so that nothing minor may block it.
     pub fn ends_outage(&self) -> bool {
         self.goal.is_failover()

@@ -146,6 +146,7 @@ impl Settings {
         Migrate {
             overrides: self.overrides(),
             interactive: !self.skips_confirmation(),
+            is_user_stopped_first: !self.applies_changes(),
             ..Migrate::default()
         }
     }

@@ -1,7 +1,6 @@
 //! Volumes without a running member: they are listed, moved, adopted and deleted.
 
 use crate::any_workload::{data, fill, node_of, sh, unwrapped};
-use crate::migrate::require_mover;
 use crate::support::{
     Namespace, Node, Running, eventually, field, plain_set, proves, run, volume_state,
 };
@@ -75,7 +74,6 @@ fn command_with(screen: &str, words: &str) -> String {
 
 #[test]
 fn the_pvc_of_a_deployment_leaves_its_node_by_the_printed_commands() {
-    require_mover();
     let namespace = Namespace::new("deployment");
     namespace.apply(DEPLOYMENT);
     let sum = "sha256sum /data/kept && stat -c %u:%g /data /data/kept";
@@ -97,6 +95,17 @@ fn the_pvc_of_a_deployment_leaves_its_node_by_the_printed_commands() {
         let screen = namespace.stateful(words).combined();
         assert_eq!(command_with(&screen, "migrate pvc/board"), line);
     }
+    let full = "create quota full --hard persistentvolumeclaims=1";
+    namespace.kubectl(&full.split(' ').collect::<Vec<_>>()).ok();
+    namespace.until_field("resourcequota/full", "{.status.used.*}", "1");
+    let pod = || namespace.field("pod?labelSelector=app=board", "{.items[*].metadata.uid}");
+    let before = pod();
+    let printed = namespace.type_line(&line);
+    assert!(printed.contains("resourcequota/full"), "{printed}");
+    assert_eq!(pod(), before);
+    namespace.kubectl(&["delete", "quota", "full"]).ok();
+    proves("a move that would be refused does not stop the Deployment");
+
     namespace.type_line(&line);
     assert_eq!(in_board(&namespace, sum), kept);
     assert_eq!(in_board(&namespace, "cat /data/log"), "stopped\n");
@@ -114,7 +123,6 @@ fn the_pvc_of_a_deployment_leaves_its_node_by_the_printed_commands() {
 
 #[test]
 fn a_pod_that_starts_during_the_copy_waits_and_loses_nothing() {
-    require_mover();
     let namespace = Namespace::new("meanwhile");
     namespace.apply(DEPLOYMENT);
     let sum = "sha256sum /data/kept";
@@ -153,7 +161,6 @@ fn a_pod_that_starts_during_the_copy_waits_and_loses_nothing() {
 
 #[test]
 fn a_statefulset_at_zero_replicas_changes_its_node_and_its_class() {
-    require_mover();
     let namespace = Namespace::new("zero");
     namespace.start(&plain_set("web", 2, ""), "web", 2);
     let kept = fill(&namespace);
@@ -260,7 +267,6 @@ fn a_terminating_pvc_is_replaced_by_the_printed_command() {
 
 #[test]
 fn a_node_with_only_a_kept_volume_is_free_after_the_printed_cleanup() {
-    require_mover();
     let namespace = Namespace::new("kept-on-node");
     namespace.start(&plain_set("web", 1, ""), "web", 1);
     let kept = fill(&namespace);

@@ -232,14 +232,12 @@ pub(crate) fn moves_off(snapshot: &Snapshot, node: &NodeName) -> Vec<Text> {
     let mut advice = Vec::new();
     for deployment in snapshot.deployments.iter().flatten() {
         let own = left.iter().filter(|claim| deployment.mounts(claim));
-        if let Some(moves) = own
-            .map(|claim| move_command(claim))
-            .reduce(CommandLine::and)
-        {
+        let moves: Vec<CommandLine> = own.map(|claim| move_command(claim)).collect();
+        if let Some(commands) = deployment.while_stopped(&moves) {
             advice.push(text!(
                 "move the data of deployment/{}, which is down meanwhile: {}",
                 deployment.meta.name,
-                deployment.while_stopped(moves)
+                commands
             ));
         }
     }

@@ -475,7 +475,12 @@ impl SafetyCheck<'_, '_> {
             pdb.map_or_default(|pdb| format!(", and pdb/{} requires all members", pdb.meta.name));
         let reason = format!("cluster role unknown ({why}){of_pdb}");
         found.push(if engines::is_generic(self.engine) {
-            Rule::RoleUnconfirmed.objection(Unknowable, reason)
+            let objection = Rule::RoleUnconfirmed.objection(Unknowable, reason);
+            if pdb.is_none() && remaining > 0 {
+                objection.fix("state in a PodDisruptionBudget how many members may be down")
+            } else {
+                objection
+            }
         } else if self.topology.has_manual_roles() && self.topology.primaries().count() == 1 {
             // A replica that rejects the password of the probe may need a restart.
             Rule::RoleUnconfirmed.unknown(reason)

@@ -181,7 +181,7 @@ impl Objects {
         } else {
             text!("wait until that pod has ended, or run {}", delete)
         };
-        Rule::Claim
+        Rule::InUse
             .transient(format!("pod/{name} also uses pvc/{claim}"))
             .requirement("a PVC can be replaced only while no other pod uses it")
             .fix(fix)

@@ -150,20 +150,24 @@ pub(super) async fn check(
         return problems;
     }
 
-    let mut after_cleanup = cleanup_entries(cluster, plan, objects).await;
-    after_cleanup.extend_from_slice(entries);
-    let cleanup_is_enough = ledger.clone().book(&after_cleanup).is_ok();
+    let is_enough = |mut deletions: Vec<Entry>| {
+        deletions.extend_from_slice(entries);
+        ledger.clone().book(&deletions).is_ok()
+    };
+    let cleanup = if is_enough(cleanup_entries(cluster, plan, objects).await) {
+        let name = &plan.workload.name;
+        Some(kubectl("stateful cleanup {} -n {}", &[name, namespace]))
+    } else {
+        is_enough(keepers_of_others(cluster, plan, objects).await)
+            .then(|| kubectl("stateful cleanup --all -n {}", &[namespace]))
+    };
     let too_small = ledger.too_small(entries);
     for limits in too_small.chunk_by(|left, right| left.quota == right.quota) {
         let mut fix = text!("raise the quota: {}", raise_command(limits, namespace));
-        if cleanup_is_enough {
-            let cleanup = kubectl(
-                "stateful cleanup {} -n {}",
-                &[&plan.workload.name, namespace],
-            );
+        if let Some(cleanup) = &cleanup {
             fix = text!(
                 "delete the volumes that earlier runs have kept with {}, or {}",
-                cleanup,
+                cleanup.clone(),
                 fix
             );
         }
@@ -244,6 +248,23 @@ async fn cleanup_entries(cluster: &Cluster, plan: &Plan, objects: &Objects) -> V
             {
                 return Vec::new();
             }
+            entries.push(Entry::Delete(Kind::Pvc, claim.name().to_owned()));
+        }
+    }
+    entries
+}
+
+/// The deletions of the keeper PVCs that the runs of other workloads have left.
+async fn keepers_of_others(cluster: &Cluster, plan: &Plan, objects: &Objects) -> Vec<Entry> {
+    let own = retained_for(&objects.namespace, &PodName(plan.workload.name.to_string()));
+    let volumes = cluster.cluster_scoped::<PersistentVolume>();
+    let mut entries = Vec::new();
+    for claim in &objects.claims {
+        if claim.label(KEEPER_LABEL).is_some()
+            && let Ok(volume) = volumes.get(claim.volume_name()).await
+            && let Some(member) = volume.label(RETAINED_LABEL)
+            && !member.starts_with(&own)
+        {
             entries.push(Entry::Delete(Kind::Pvc, claim.name().to_owned()));
         }
     }

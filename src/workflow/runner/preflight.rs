@@ -7,7 +7,7 @@ use crate::cluster::ClusterError;
 use crate::execute::preflight::{Outcome, Preflight, Remaining, lack_of};
 use crate::failure::{Failure, FailureKind, LOCAL_HINT};
 use crate::journal::Journals;
-use crate::model::{Accepted, Objection, Overrides};
+use crate::model::{Accepted, Objection, Overrides, Rule};
 use crate::phrase::{Text, text};
 use crate::plan::{Goal, Permission, Plan, role_to_ask_for};
 use crate::planner::Refusal;
@@ -56,6 +56,10 @@ impl Runner<'_> {
 
         let notes = self.preflight_notes(&outcome);
         let mut obstacles = outcome.obstacles;
+        // The planner has judged the users of such a PVC, and shows the plan for after their stop.
+        if !self.settings.applies_changes() && first.plan.moves_unused_volume() {
+            obstacles.retain(|obstacle| obstacle.rule != Rule::InUse);
+        }
         for run in runs {
             obstacles = run.plan.overrides().remaining(obstacles);
         }

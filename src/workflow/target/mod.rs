@@ -193,7 +193,8 @@ async fn resolve(
 
     if name.claim().is_some() {
         let message = format!("{} belongs to no member of a StatefulSet", name.word);
-        let hint = "`migrate` can move such a PVC, and `adopt` can give it to a member";
+        let hint = "`migrate` can move such a PVC, also to another --size or --storage-class, and \
+                    `adopt` can give it to a member";
         return Err(Failure::new(FailureKind::Usage, message).hint(hint));
     }
 
@@ -291,9 +292,22 @@ pub(crate) async fn look_in_deployments(mut missing: Failure, context: &Context)
         Snapshot::default()
     });
     let databases = deployed_databases(&snapshot);
-    match databases.iter().find(|database| database.is_called(&word)) {
-        Some(database) => Failure {
-            hints: vec![database.answer()],
+    let database = databases.iter().find(|database| database.is_called(&word));
+    let mut deployments = snapshot.deployments.iter().flatten();
+    let hint = database.map(|database| database.answer()).or_else(|| {
+        let deployment = deployments.find(|one| *one.meta.name == *word)?;
+        let (_, claim) = deployment.claims.first()?;
+        Some(text!(
+            "{word} is a Deployment; to see how its volume would move: {}",
+            kubectl(
+                "stateful migrate pvc/{} -n {} --dry-run",
+                &[claim, &deployment.meta.namespace]
+            )
+        ))
+    });
+    match hint {
+        Some(hint) => Failure {
+            hints: vec![hint],
             ..missing
         },
         None => missing,

@@ -72,6 +72,8 @@ pub struct Migrate {
     pub may_stay: bool,
     /// Whether its node is cordoned before the run, so that the member could not return there.
     pub is_cordoned_first: bool,
+    /// Whether a Deployment that uses the PVC counts as stopped. Such a plan is only shown.
+    pub is_user_stopped_first: bool,
     /// How the volumes are copied.
     pub copy: CopyOptions,
 }
@@ -88,6 +90,7 @@ impl Default for Migrate {
             volume: None,
             may_stay: false,
             is_cordoned_first: false,
+            is_user_stopped_first: false,
             copy: CopyOptions::default(),
         }
     }

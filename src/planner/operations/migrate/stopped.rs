@@ -82,10 +82,15 @@ pub(super) fn plan(
         objections.extend(claims::check_copyable(situation, volume));
         objections.extend(claims::check_class(situation, volume, is_unpinned));
     }
-    // The fix of this one stops a workload, which must not be in vain.
-    if objections
+    let running = volumes
         .iter()
-        .all(|found| request.overrides.allows(found.rule))
+        .find_map(|own| only_user(situation, own.claim))
+        .filter(|_| request.is_user_stopped_first);
+    // The fix of this one stops a workload, which must not be in vain.
+    if running.is_none()
+        && objections
+            .iter()
+            .all(|found| request.overrides.allows(found.rule))
     {
         objections.extend(
             volumes
@@ -125,8 +130,12 @@ pub(super) fn plan(
         empty: false,
     };
     let notes = retained_notes(situation, &relocation);
+    let clients = match running {
+        Some(user) => format!("deployment/{} must be stopped first", user.meta.name),
+        None => "a pod that is created meanwhile waits for the copy".to_owned(),
+    };
     let plan = Plan {
-        summary: Summary::of_clients("a pod that is created meanwhile waits for the copy"),
+        summary: Summary::of_clients(clients),
         cleanup_notes: notes.clone(),
         notes,
         ..situation.plan(id, now, goal, accepted)
@@ -274,6 +283,21 @@ fn deployment_of<'a>(situation: &Situation<'a>, claim: &Claim) -> Option<&'a Dep
     deployments.find(|deployment| deployment.mounts(claim))
 }
 
+/// The Deployment whose stop would leave a PVC unused.
+fn only_user<'a>(situation: &Situation<'a>, claim: &Claim) -> Option<&'a Deployment> {
+    let deployment = deployment_of(situation, claim).filter(|one| one.replicas > 0)?;
+    let users = users(situation, claim);
+    users
+        .into_iter()
+        .all(is_of_deployment)
+        .then_some(deployment)
+}
+
+fn is_of_deployment(pod: &Pod) -> bool {
+    let controller = pod.meta.controller();
+    controller.is_some_and(|one| one.kind == "ReplicaSet")
+}
+
 /// The pods that have mounted a PVC, or may do so. One without a node has to wait like a later one.
 fn users<'a>(situation: &Situation<'a>, claim: &Claim) -> Vec<&'a Pod> {
     let is_user = |pod: &&Pod| {
@@ -296,11 +320,7 @@ pub fn ending_users(situation: &Situation<'_>, member: &PodName) -> Vec<PodName>
     for (claim, _) in snapshot.volumes_of(set, member) {
         let is_scaled_down = deployment_of(situation, claim).is_some_and(|one| one.replicas == 0);
         for pod in users(situation, claim) {
-            let is_of_deployment = pod
-                .meta
-                .controller()
-                .is_some_and(|one| one.kind == "ReplicaSet");
-            let is_surplus = pod.name() == *member || (is_scaled_down && is_of_deployment);
+            let is_surplus = pod.name() == *member || (is_scaled_down && is_of_deployment(pod));
             if pod.meta.deleting.is_none() && !is_surplus {
                 return Vec::new();
             }
@@ -318,12 +338,11 @@ fn check_unused(situation: &Situation<'_>, claim: &Claim, request: &Migrate) -> 
     let objection = Rule::InUse
         .permanent(format!("pvc/{} is used by {}", claim.meta.name, few(&pods)))
         .requirement("no pod may use a PVC while it is moved");
-    Some(match deployment_of(situation, claim) {
-        Some(deployment) if deployment.replicas > 0 => objection.fix(text!(
-            "stop its Deployment for the copy: {}",
-            deployment.while_stopped(same_command(claim, request))
-        )),
-        Some(_) | None => objection.fix("stop its user, or wait until that pod has ended"),
+    let moves = [same_command(claim, request)];
+    let commands = only_user(situation, claim).and_then(|user| user.while_stopped(&moves));
+    Some(match commands {
+        Some(commands) => objection.fix(text!("stop its Deployment for the copy: {}", commands)),
+        None => objection.fix("stop its user, or wait until that pod has ended"),
     })
 }
 
