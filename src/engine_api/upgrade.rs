@@ -15,6 +15,8 @@ pub(crate) struct Upgrades {
     pub(crate) tag_prefix: Option<&'static str>,
     /// Judges the start of the second release on the data of the first.
     pub(crate) path: fn(&Release<'_>, &Release<'_>) -> Compatibility,
+    /// The last series of an image that `path` knows.
+    pub(crate) newest: fn(&Release<'_>) -> (u32, u32),
     /// The data directory of an image, unless its container sets one.
     pub(crate) default_directory: fn(&ContainerSpec) -> Option<String>,
     /// The further arguments of the server that decide which files it loads, with their defaults.
@@ -116,6 +118,7 @@ impl Upgrades {
         images: &[],
         tag_prefix: None,
         path: |_, _| Compatibility::Unknown(NO_RULES.into()),
+        newest: |_| (0, 0),
         default_directory: |_| None,
         data_arguments: &[],
         must_own_files: false,
@@ -168,11 +171,25 @@ impl Upgrades {
 
         // A tag without a minor version is pulled as the newest one.
         let [_, newest] = new.bounds(to);
-        let [first, last] = old.bounds(from).map(|old| (self.path)(&old, &newest));
+        let [first, last] = old.bounds(from).map(|old| self.known_path(&old, &newest));
         if std::mem::discriminant(&first) == std::mem::discriminant(&last) {
             last
         } else {
             Compatibility::Unknown("the minor version of the data is unknown".into())
+        }
+    }
+
+    /// Above the last row of the table, only a patch release and a known obstacle remain certain.
+    fn known_path(&self, from: &Release<'_>, to: &Release<'_>) -> Compatibility {
+        let judged = (self.path)(from, to);
+        let is_patch = from.series() == to.series() && !to.is_floating();
+        let mut unknown = [to, from].into_iter();
+        match unknown.find(|release| release.series() > (self.newest)(release)) {
+            Some(release) if !is_patch && !matches!(judged, Compatibility::Incompatible(_)) => {
+                let (major, minor) = (self.newest)(release);
+                Compatibility::Unknown(format!("no version after {major}.{minor} is known"))
+            }
+            Some(_) | None => judged,
         }
     }
 }

@@ -42,7 +42,8 @@ const SCRIPT: &str = concat!(
 user=$(env_or_file CLICKHOUSE_ADMIN_USER CLICKHOUSE_USER)
 password=$(env_or_file CLICKHOUSE_ADMIN_PASSWORD CLICKHOUSE_PASSWORD)
 export CLICKHOUSE_USER="${user:-default}" CLICKHOUSE_PASSWORD="$password"
-query() { clickhouse-client --connect_timeout "${probe_seconds:-2}" --query "$1"; }
+# Without --host, it would query the server in CLICKHOUSE_HOST.
+query() { clickhouse-client --host localhost --connect_timeout "${probe_seconds:-2}" --query "$1"; }
 print_section version query 'SELECT version()' || {
   code=$?
   case $(query 'SELECT 1' 2>&1 </dev/null) in *AUTHENTICATION_FAILED* | *REQUIRED_PASSWORD*)

@@ -10,6 +10,8 @@ use crate::model::ContainerSpec;
 pub(super) const POSTGRES: Upgrades = Upgrades {
     images: &["postgres", "postgresql", "postgresql-repmgr", "postgis"],
     tag_prefix: Some("pg"),
+    // The rule is a promise for all versions.
+    newest: |_| (u32::MAX, 0),
     path: |from, to| {
         if from.major == to.major {
             return Compatible;
@@ -40,6 +42,7 @@ pub(super) const POSTGRES: Upgrades = Upgrades {
 /// <https://dev.mysql.com/doc/refman/9.4/en/upgrade-paths.html>
 pub(super) const MYSQL: Upgrades = Upgrades {
     images: &["mysql", "mysql-server", "percona-server", "percona"],
+    newest: |_| (9, 7),
     path: |from, to| {
         // <https://dev.mysql.com/doc/refman/8.0/en/downgrading.html>
         if to.is_earlier_patch(from) && to.series() == (8, 0) && to.patch < Some(34) {
@@ -55,6 +58,7 @@ pub(super) const MYSQL: Upgrades = Upgrades {
 /// <https://mariadb.com/kb/en/downgrading-between-major-versions-of-mariadb/>
 pub(super) const MARIADB: Upgrades = Upgrades {
     images: &["mariadb", "mariadb-galera"],
+    newest: |_| (12, 3),
     path: |from, to| through(&[], from, to),
     default_directory: |container| directory(container, "/var/lib/mysql", "/bitnami/mariadb/data"),
     ..Upgrades::UNKNOWN
@@ -63,6 +67,7 @@ pub(super) const MARIADB: Upgrades = Upgrades {
 /// A server loads no file with a newer version of the format RDB than its own.
 pub(super) const REDIS: Upgrades = Upgrades {
     images: &["redis", "redis-cluster", "valkey", "valkey-cluster"],
+    newest: |release| if is_valkey(release) { (9, 1) } else { (8, 8) },
     data_arguments: &[
         ("--dir", "/data"),
         ("--appendonly", "no"),
@@ -83,6 +88,7 @@ pub(super) const REDIS: Upgrades = Upgrades {
 /// <https://www.mongodb.com/docs/manual/release-notes/8.0-upgrade-replica-set/>
 pub(super) const MONGODB: Upgrades = Upgrades {
     images: &["mongo", "mongodb", "percona-server-mongodb"],
+    newest: |_| (8, 2),
     data_arguments: &[("--dbpath", "/data/db")],
     path: |from, to| {
         let required = [
@@ -110,6 +116,7 @@ pub(super) const MONGODB: Upgrades = Upgrades {
 /// <https://etcd.io/docs/v3.6/upgrades/>
 pub(super) const ETCD: Upgrades = Upgrades {
     images: &["etcd"],
+    newest: |_| (3, 6),
     path: |from, to| through(&[(3, 3), (3, 4), (3, 5), (3, 6)], from, to),
     ..Upgrades::UNKNOWN
 };
@@ -117,13 +124,27 @@ pub(super) const ETCD: Upgrades = Upgrades {
 /// <https://www.rabbitmq.com/docs/upgrade#rabbitmq-version-upgradability>
 pub(super) const RABBITMQ: Upgrades = Upgrades {
     images: &["rabbitmq"],
-    path: |from, to| through(&[(3, 9), (3, 10), (3, 11), (3, 12), (3, 13)], from, to),
+    newest: |_| (4, 3),
+    path: |from, to| {
+        through(
+            &[(3, 9), (3, 10), (3, 11), (3, 12), (3, 13), (4, 2)],
+            from,
+            to,
+        )
+    },
     ..Upgrades::UNKNOWN
 };
 
 /// <https://www.elastic.co/docs/deploy-manage/upgrade/prepare-to-upgrade>
 pub(super) const ELASTICSEARCH: Upgrades = Upgrades {
     images: &["elasticsearch", "opensearch"],
+    newest: |release| {
+        if release.image == "opensearch" {
+            (3, 3)
+        } else {
+            (9, 2)
+        }
+    },
     path: |from, to| {
         if from.image != to.image {
             return Compatibility::Unknown("the two systems number their versions apart".into());
@@ -139,6 +160,7 @@ pub(super) const ELASTICSEARCH: Upgrades = Upgrades {
 /// <https://github.com/apache/cassandra/blob/trunk/NEWS.txt>
 pub(super) const CASSANDRA: Upgrades = Upgrades {
     images: &["cassandra"],
+    newest: |_| (5, 0),
     path: to_next_major,
     ..Upgrades::UNKNOWN
 };
@@ -195,7 +217,9 @@ fn rdb_version(release: &Release<'_>) -> u32 {
         (..7, _) => 9,
         (7, ..2) => 10,
         (7, ..4) => 11,
-        _ => 12,
+        (7, _) | (8, ..6) => 12,
+        (8, ..8) => 13,
+        _ => 14,
     }
 }
 
@@ -263,7 +287,9 @@ mod tests {
                     ("mysql:5.7", "mysql:8", "Incompatible"),
                     ("mysql:8.4", "mysql:8.0", "Incompatible"),
                     ("mysql:8", "mysql:9", "Unknown"),
-                    ("mysql:8 8.4.2", "mysql:9", "OneWay"),
+                    ("mysql:8 8.4.2", "mysql:9.7", "OneWay"),
+                    ("mysql:9.7", "mysql:10.0", "Unknown"),
+                    ("mysql:10.0.1", "mysql:10.0.2", "Compatible"),
                     ("mysql:8.0", "mariadb:11.4", "Unknown"),
                 ],
             ),
@@ -280,6 +306,10 @@ mod tests {
                     ("redis:6.0", "redis:6.2", "Compatible"),
                     ("redis:7.0", "redis:8.2", "OneWay"),
                     ("redis:7.4", "redis:7.2", "Incompatible"),
+                    ("redis:8.8.0", "redis:8.6.2", "Incompatible"),
+                    ("redis:8.6.2", "redis:7.4.7", "Incompatible"),
+                    ("redis:8.6.2", "redis:8.8.0", "OneWay"),
+                    ("redis:8.10.0", "redis:8.8.0", "Unknown"),
                     ("redis:7.2", "valkey:8.1", "Compatible"),
                     ("redis:7.4", "valkey:9.0", "Incompatible"),
                 ],
@@ -296,7 +326,11 @@ mod tests {
             (&ETCD, &[("etcd:v3.4.9", "etcd:v3.6.1", "Incompatible")]),
             (
                 &RABBITMQ,
-                &[("rabbitmq:3.12", "rabbitmq:4.0", "Incompatible")],
+                &[
+                    ("rabbitmq:3.12", "rabbitmq:4.0", "Incompatible"),
+                    ("rabbitmq:3.13", "rabbitmq:4.2", "OneWay"),
+                    ("rabbitmq:3.13", "rabbitmq:4.3", "Incompatible"),
+                ],
             ),
             (
                 &ELASTICSEARCH,

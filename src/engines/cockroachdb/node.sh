@@ -8,13 +8,19 @@ sql_port=$(port_of "$(flag sql-addr)")
 # `node status` uses SQL, the other commands use RPC. The operator gives them different ports.
 if [ $# -gt 0 ]; then port=$rpc_port; else port=${sql_port:-$rpc_port}; fi
 host=127.0.0.1:${port:-26257}
+is_insecure() { [ -n "$(tr '\0' '\n' 2>/dev/null </proc/1/cmdline | lines_like '*--insecure*')" ]; }
 node() {
-  if [ -n "$(tr '\0' '\n' 2>/dev/null </proc/1/cmdline | lines_like '*--insecure*')" ]; then
+  if is_insecure; then
     cockroach node "$@" --host="$host" --insecure
   else
-    cockroach node "$@" --host="$host" --certs-dir="${certs:-${COCKROACH_CERTS_DIR:-/cockroach/cockroach-certs}}"
+    cockroach node "$@" --host="$host" --certs-dir="$certs"
   fi
 }
+# The chart keeps the certificate of root apart from that of the node, and mounts it only on request.
+for certs in "$certs" "${COCKROACH_CERTS_DIR-}" /cockroach/cockroach-certs /cockroach/certs ''; do
+  if [ -r "$certs/client.root.crt" ]; then break; fi
+done
+if [ -z "$certs" ] && ! is_insecure; then no_credentials "the container has no client.root.crt"; fi
 if [ $# -gt 0 ]; then
   attempt node "$@"
   ok

@@ -48,7 +48,7 @@ pub(super) fn rebuild(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) 
         .collect();
     if sizes.is_empty() {
         Rebuild::by_template(
-            "may start a new cluster: no node of its StatefulSet has shown its initial master nodes",
+            "may start a new cluster: the initial master nodes of its StatefulSet are unknown",
         )
     } else if sizes.contains(&1) {
         Rebuild::by_template("may start a new cluster: its initial master nodes have only one name")

@@ -58,7 +58,7 @@ pub(super) const ENGINE: Engine = Engine {
     is_verified: true,
     resync: Resync::Manual {
         why: "a server with an empty volume joins as a new server without replicas",
-        steps: "delete its PVC and its pod, and `reconfigure()` each table that had a replica on it",
+        steps: "delete its PVC and its pod, and `reconfigure()` each table that it had",
     },
     role_probes: &[ID],
     operations: removal::OPERATIONS,
