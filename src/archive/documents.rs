@@ -4,16 +4,16 @@
 use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::fmt;
-use std::io::{BufRead, Read};
+use std::io::{BufRead, BufReader, Read};
 
+use encoding_rs_io::DecodeReaderBytesBuilder;
 use serde::de::{DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Value};
 
-use super::encoding::Encoding;
 use super::{ArchiveError, memory};
 use crate::wire::JsonPosition;
 
-/// The maximum size of YAML or UTF-16, which is kept in memory as a whole.
+/// The maximum size of YAML, which is kept in memory as a whole.
 const MAX_TEXT_BYTES: u64 = 256 << 20;
 
 /// The memory for JSON that is parsed but not passed on yet: usually one item of a list.
@@ -40,25 +40,13 @@ pub(super) fn read(
     input: &mut dyn BufRead,
     add: &mut dyn FnMut(Value),
 ) -> Result<(), ArchiveError> {
-    let encoding = Encoding::of(input.fill_buf().map_err(ArchiveError::unreadable(path))?);
-    if let Encoding::Utf8(mark) = encoding {
-        input.consume(mark);
-        return read_text(path, input, add);
-    }
-    let mut bytes = Vec::new();
-    input
-        .take(MAX_TEXT_BYTES)
-        .read_to_end(&mut bytes)
-        .map_err(ArchiveError::unreadable(path))?;
-    require_room(path, bytes.len())?;
-    read_text(
-        path,
-        &mut encoding
-            .decode(bytes)
-            .ok_or_else(|| not_text(path))?
-            .as_bytes(),
-        add,
-    )
+    read_text(path, &mut BufReader::new(decoded(input)), add)
+}
+
+/// A file as UTF-8. `>` in PowerShell writes UTF-16, and other tools a byte order mark.
+pub(super) fn decoded(input: &mut dyn Read) -> impl Read {
+    let mut builder = DecodeReaderBytesBuilder::new();
+    builder.utf8_passthru(true).strip_bom(true).build(input)
 }
 
 fn read_text(
@@ -77,6 +65,7 @@ fn read_text(
             return yaml.read(path, add);
         }
         if !is_log
+            && !yaml.is_flow
             && is_json(if yaml.text.is_empty() {
                 next.trim_ascii_start()
             } else {
@@ -116,11 +105,14 @@ fn read_text(
     }
 }
 
-/// An object, or an array of them. A prompt may begin with a bracket, too.
+/// An object, or an array of them. A prompt may begin with a bracket, too, and KYAML has keys
+/// without quotes.
 fn is_json(text: &[u8]) -> bool {
-    text.strip_prefix(b"[")
-        .map_or(text, <[u8]>::trim_ascii_start)
-        .starts_with(b"{")
+    let object = text
+        .strip_prefix(b"[")
+        .map_or(text, <[u8]>::trim_ascii_start);
+    let first_key = object.strip_prefix(b"{").map(<[u8]>::trim_ascii_start);
+    first_key.is_some_and(|key| !key.starts_with(b"apiVersion:") && !key.starts_with(b"#"))
 }
 
 fn read_json(
@@ -216,6 +208,8 @@ struct Yaml {
     keys: BTreeSet<String>,
     /// Whether the last line without indentation was no YAML, but a prompt or other output.
     is_interrupted: bool,
+    /// Whether it is in the braces of KYAML, which its first line has opened.
+    is_flow: bool,
 }
 
 impl Yaml {
@@ -240,25 +234,19 @@ impl Yaml {
             margin: self.margin.clone(),
             keys: self.keys.clone(),
             is_interrupted: false,
+            is_flow: false,
         }
     }
 
-    /// Aliases count as the values that they repeat. The limits follow from the length of the text,
-    /// because a file can have any number of short documents.
-    fn budget(&self) -> serde_saphyr::Budget {
-        let length = self.text.len();
-        let mut budget = serde_saphyr::Budget::default();
-        budget.max_nodes = MAX_YAML_NODES.min(4 * length);
-        budget.max_total_scalar_bytes = length + (32 * length).min(64 << 20);
-        // As in JSON.
-        budget.max_depth = 128;
-        // The limit of the nodes covers both.
-        budget.max_events = usize::MAX;
-        budget.enforce_alias_anchor_ratio = false;
-        budget
-    }
-
     fn push(&mut self, line: &str, lines_before: u64) {
+        if self.text.is_empty() && line.starts_with('{') {
+            (self.lines_before, self.is_flow) = (lines_before, true);
+        }
+        if self.is_flow {
+            self.is_flow = !line.starts_with('}');
+            self.text.push_str(line);
+            return;
+        }
         if self.text.is_empty() {
             let content = line.trim_start();
             if key_of(line).is_none()
@@ -293,29 +281,55 @@ impl Yaml {
                 format!("has invalid YAML in line {}", self.lines_before + line),
             )
         };
-        let mut options = serde_saphyr::Options::default();
-        options.budget = Some(self.budget());
-        // Helm and kubectl also use the last of two equal keys.
-        options.duplicate_keys = serde_saphyr::DuplicateKeyPolicy::LastWins;
-        // As in YAML 1.1, which Kubernetes reads: `defaultMode: 0755`.
-        options.legacy_octal_numbers = true;
-        let document: Value = match serde_saphyr::from_str_with_options(&self.text, options) {
-            Ok(document) => document,
-            Err(error) if exceeds_budget(&error) => {
-                let why = "has YAML with too many values, aliases or levels";
-                return Err(ArchiveError::malformed(path, why));
+        let document = parse_yaml(&self.text).map_err(|error| match error {
+            YamlError::Invalid { line } => invalid(line as u64),
+            YamlError::TooLarge => {
+                ArchiveError::malformed(path, "has YAML with too many values, aliases or levels")
             }
-            Err(error) => {
-                return Err(invalid(
-                    error.location().map_or(1, |location| location.line()),
-                ));
-            }
-        };
+        })?;
         let used = &Cell::new(0);
         Document { add, used }
             .deserialize(document)
             .map_err(|_| invalid(1))
     }
+}
+
+pub(super) enum YamlError {
+    Invalid { line: usize },
+    TooLarge,
+}
+
+/// Parses one document as Kubernetes does.
+pub(super) fn parse_yaml(text: &str) -> Result<Value, YamlError> {
+    let mut options = serde_saphyr::Options::default();
+    options.budget = Some(budget(text.len()));
+    // Helm and kubectl also use the last of two equal keys.
+    options.duplicate_keys = serde_saphyr::DuplicateKeyPolicy::LastWins;
+    // As in YAML 1.1: `defaultMode: 0755`.
+    options.legacy_octal_numbers = true;
+    serde_saphyr::from_str_with_options(text, options).map_err(|error| {
+        if exceeds_budget(&error) {
+            return YamlError::TooLarge;
+        }
+        let line = error.location().map(|location| location.line());
+        YamlError::Invalid {
+            line: line.and_then(|line| line.try_into().ok()).unwrap_or(1),
+        }
+    })
+}
+
+/// Aliases count as the values that they repeat. The limits follow from the length of the text,
+/// because a file can have any number of short documents.
+fn budget(length: usize) -> serde_saphyr::Budget {
+    let mut budget = serde_saphyr::Budget::default();
+    budget.max_nodes = MAX_YAML_NODES.min(4 * length + 1);
+    budget.max_total_scalar_bytes = length + (32 * length).min(64 << 20);
+    // As in JSON.
+    budget.max_depth = 128;
+    // The limit of the nodes covers both.
+    budget.max_events = usize::MAX;
+    budget.enforce_alias_anchor_ratio = false;
+    budget
 }
 
 /// An excess inside an alias is reported as an error of that alias.

@@ -228,7 +228,7 @@ fn peek(mut input: impl Read) -> io::Result<(Vec<u8>, impl BufRead)> {
 }
 
 /// Archives from macOS have a file `._NAME` with the attributes of each file.
-fn is_manifest(path: &Path) -> bool {
+pub(super) fn is_manifest(path: &Path) -> bool {
     path.extension()
         .is_some_and(|end| end == "json" || end == "yaml" || end == "yml")
         && path

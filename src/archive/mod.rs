@@ -1,7 +1,6 @@
 //! Writes snapshots to files, as a Kubernetes List, and reads them or the output of kubectl.
 
 mod documents;
-mod encoding;
 mod files;
 mod gaps;
 mod identifiers;
@@ -9,6 +8,7 @@ pub(crate) mod info;
 mod manifests;
 mod memory;
 mod read;
+mod validation;
 
 use serde_json::Value;
 
@@ -16,8 +16,8 @@ use crate::model::Snapshot;
 use crate::phrase::Flags;
 use crate::view::json;
 pub use info::API_VERSION;
-pub use manifests::{Documents, read_manifests};
-pub use read::{ArchiveError, Contents, read, read_with_specs};
+pub use manifests::{Documents, manifests_of, read_manifests};
+pub use read::{ArchiveError, Contents, read, read_with_objects};
 
 /// Writes a snapshot as a Kubernetes List: the objects, and the answers of databases and kubelets.
 ///

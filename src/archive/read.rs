@@ -10,7 +10,7 @@ use serde_json::Value;
 use super::files::{Files, Origin};
 use super::info::{self, Info, Rejection};
 use super::{documents, gaps, memory};
-use crate::model::{SetSpec, SetSpecs, Snapshot, is_name};
+use crate::model::{Namespace, RawObjects, Snapshot, is_name};
 use crate::phrase::{Quote, name_or_quote};
 use crate::wire;
 
@@ -130,8 +130,8 @@ pub struct Contents {
     pub snapshot: Snapshot,
     /// One sentence for each object that could not be decoded.
     pub problems: Vec<String>,
-    /// Empty, unless it is read by [`read_with_specs`].
-    pub specs: SetSpecs,
+    /// Empty, unless it is read by [`read_with_objects`].
+    pub objects: BTreeMap<Namespace, RawObjects>,
     /// Whether this program has written the file, with its gaps and without free text.
     pub is_own: bool,
 }
@@ -159,17 +159,17 @@ pub fn read(path: &str, stdin: impl Read, now: Timestamp) -> Result<Contents, Ar
     read_into(Reader::default(), path, stdin, now)
 }
 
-/// Like [`read`], and keeps the whole spec of each StatefulSet.
+/// Like [`read`], and keeps each workload, Service and PVC whole.
 ///
 /// # Errors
 /// Like [`read`].
-pub fn read_with_specs(
+pub fn read_with_objects(
     path: &str,
     stdin: impl Read,
     now: Timestamp,
 ) -> Result<Contents, ArchiveError> {
     let reader = Reader {
-        keeps_specs: true,
+        keeps_objects: true,
         ..Reader::default()
     };
     read_into(reader, path, stdin, now)
@@ -192,10 +192,18 @@ fn read_into(
     reader.finish(path, now)
 }
 
+/// The API versions and the kinds whose apply is predicted.
+const APPLIED_KINDS: [(&str, &str); 4] = [
+    ("apps/v1", "Deployment"),
+    ("apps/v1", "StatefulSet"),
+    ("v1", "PersistentVolumeClaim"),
+    ("v1", "Service"),
+];
+
 #[derive(Default)]
 struct Reader {
     contents: Contents,
-    keeps_specs: bool,
+    keeps_objects: bool,
     problems: usize,
     kept_bytes: u64,
     /// That of the current file; `None` before the first one.
@@ -293,10 +301,9 @@ impl Reader {
             .map(str::to_owned);
         let key = [kind.clone(), namespace.to_owned(), name.clone()];
         let version = ["uid", "resourceVersion"].map(|field| object["metadata"][field].to_string());
-        if self.keeps_specs && kind == "StatefulSet" {
-            let spec = SetSpec(object["spec"].clone());
-            let set = (namespace.into(), name.clone());
-            self.contents.specs.insert(set, spec);
+        if self.keeps_objects && APPLIED_KINDS.contains(&(&api_version, &kind)) {
+            let objects = self.contents.objects.entry(namespace.into()).or_default();
+            objects.insert((kind.clone(), name.clone()), object.clone());
         }
         super::identifiers::quote_invalid(&mut object, "");
         let mut one = Snapshot::default();

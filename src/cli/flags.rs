@@ -341,14 +341,20 @@ pub(super) struct ManifestFlags {
     /// File or directory with the new manifests, such as the output of `helm template`; - is
     /// standard input
     #[arg(long, short = 'f', value_name = "FILE|DIR|-", required = true,
-          value_hint = clap::ValueHint::AnyPath,
+          value_hint = clap::ValueHint::AnyPath, value_delimiter = ',',
           value_parser = clap::builder::NonEmptyStringValueParser::new())]
     filename: Vec<String>,
+    /// Also read the subdirectories of a directory
+    #[arg(long, short = 'R')]
+    recursive: bool,
 }
 
 impl ManifestFlags {
     pub(super) fn files(&self) -> ManifestFiles {
-        ManifestFiles(self.filename.clone())
+        ManifestFiles {
+            paths: self.filename.clone(),
+            is_recursive: self.recursive,
+        }
     }
 }
 
@@ -362,6 +368,7 @@ pub(super) struct NamespaceFlags {
         global = true,
         value_name = "NAME",
         conflicts_with = "all_namespaces",
+        overrides_with = "namespace",
         value_parser = parse_namespace
     )]
     namespace: Option<String>,

@@ -22,7 +22,7 @@ pub(super) fn parse_volume_size(text: &str) -> Result<u64, &'static str> {
     let bytes = parse_size(text).ok();
     bytes
         .filter(|bytes| *bytes >= 1 << 20)
-        .ok_or("write it with a unit, such as 200Gi")
+        .ok_or("write it with a unit in this case, such as 200Gi or 200G")
 }
 
 /// Validates a namespace: it becomes part of a URL path.

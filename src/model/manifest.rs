@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use itertools::Itertools;
 use serde_json::{Map, Value, json};
 
-use super::revision::{ChangedField, TemplateDifference, template_changes};
+use super::revision::{ChangedField, TemplateDifference, fields, template_changes};
 use super::{ContainerName, Labels, Namespace, Snapshot, Workload, image_tag, parse_quantity};
 use crate::phrase::{name_or_quote, quantity};
 
@@ -25,7 +25,7 @@ pub const IMMUTABLE_FIELDS: [&str; 4] = [
 ];
 
 /// `kubectl rollout restart` adds it, and no upgrade removes it.
-const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
+pub(super) const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
 
 /// The maps whose keys a user chooses.
 const FREE_MAPS: [&str; 4] = ["labels", "matchLabels", "annotations", "nodeSelector"];
@@ -41,8 +41,56 @@ pub struct Manifests {
     pub specs: BTreeMap<String, SetSpec>,
     /// The `ports` of each Service as they are written, by its name.
     pub ports: BTreeMap<String, Value>,
-    /// Whether `helm template` has written them. Helm deletes what a new version lacks.
-    pub is_from_helm: bool,
+    /// All of these objects, whole.
+    pub raw: RawObjects,
+    pub sources: Sources,
+}
+
+/// Whole objects of one namespace, by their kinds and names. They may contain passwords, so they
+/// are never stored.
+pub type RawObjects = BTreeMap<(String, String), Value>;
+
+/// Where manifests come from.
+#[derive(Clone, Debug, Default)]
+pub struct Sources {
+    /// Their names, as a screen shows them.
+    pub files: Vec<String>,
+    /// The number of objects of all kinds.
+    pub objects: usize,
+    /// The number of those that are not compared, by their kinds.
+    pub left_out: BTreeMap<String, usize>,
+    pub coverage: Coverage,
+}
+
+/// How much of a Helm release manifests are. Helm deletes what a new version lacks.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Coverage {
+    WholeRelease,
+    /// The output of a small chart, or a part of that of a larger one.
+    OneTemplate,
+    #[default]
+    Unknown,
+}
+
+/// The labels, the annotations and the fields of the spec in which two versions of an object
+/// differ.
+pub fn changed_paths(before: &Value, after: &Value) -> Vec<Vec<String>> {
+    let reduced = |object: &Value| {
+        let map = |name: &str| normalise("metadata", name, &object["metadata"][name]);
+        json!({
+            "metadata": {"labels": map("labels"), "annotations": map("annotations")},
+            "spec": normalise("", "spec", &object["spec"]),
+        })
+    };
+    let (before, after) = (reduced(before), reduced(after));
+    let (before, after) = (fields(&before), fields(&after));
+    let paths: BTreeSet<&Vec<&str>> = before.keys().chain(after.keys()).collect();
+    let changed = paths
+        .into_iter()
+        .filter(|path| before.get(*path) != after.get(*path));
+    changed
+        .map(|path| path.iter().map(ToString::to_string).collect())
+        .collect()
 }
 
 impl Manifests {
@@ -125,6 +173,14 @@ impl SetSpec {
             .collect()
     }
 
+    /// The value of a variable of a container, if the spec itself has it.
+    pub fn variable(&self, container: &ContainerName, name: &str) -> Option<&str> {
+        let mut containers = self.0["template"]["spec"]["containers"].as_array()?.iter();
+        let own = containers.find(|one| one["name"] == container.as_str())?;
+        let mut variables = own["env"].as_array()?.iter();
+        variables.rfind(|one| one["name"] == name)?["value"].as_str()
+    }
+
     /// A copy with other labels in its pod template.
     pub fn with_labels(&self, labels: &Labels) -> Self {
         let mut spec = self.0.clone();
@@ -142,7 +198,7 @@ impl SetSpec {
 
 /// Removes defaults and empty values, and writes each quantity in one way; `Null` if nothing
 /// remains. `key` is the name of the field that has this value, and `parent` that of its object.
-fn normalise(parent: &str, key: &str, value: &Value) -> Value {
+pub(super) fn normalise(parent: &str, key: &str, value: &Value) -> Value {
     match value {
         Value::Object(fields) if FREE_MAPS.contains(&key) => {
             let mut fields = fields.clone();
@@ -192,6 +248,7 @@ fn non_empty(fields: Map<String, Value>) -> Value {
 fn is_filled_in(parent: &str, key: &str, object: &Value) -> bool {
     match (parent, key) {
         (CLAIM_TEMPLATES, "apiVersion" | "kind" | "status") | (_, "creationTimestamp") => true,
+        ("ports", "targetPort") => object[key] == object["port"],
         ("spec", "serviceAccount") => object["serviceAccountName"] == object[key],
         (_, "imagePullPolicy") => {
             let image = object["image"].as_str().unwrap_or_default();
@@ -209,6 +266,20 @@ fn is_default(parent: &str, key: &str, value: &Value) -> bool {
         (_, "storageClassName") => return false,
         _ if value == "" => return true,
         (_, "podManagementPolicy") => json!("OrderedReady"),
+        ("spec", "replicas") | (_, "timeoutSeconds" | "successThreshold") => json!(1),
+        ("spec", "revisionHistoryLimit") | (_, "periodSeconds") => json!(10),
+        ("spec", "progressDeadlineSeconds") => json!(600),
+        ("spec", "minReadySeconds") | ("rollingUpdate", "partition") | ("ordinals", "start") => {
+            json!(0)
+        }
+        ("rollingUpdate", "maxSurge" | "maxUnavailable") => json!("25%"),
+        ("updateStrategy" | "strategy", "type") => json!("RollingUpdate"),
+        (_, "whenDeleted" | "whenScaled") => json!("Retain"),
+        ("spec", "type") => json!("ClusterIP"),
+        ("spec", "sessionAffinity") => json!("None"),
+        ("spec", "internalTrafficPolicy" | "externalTrafficPolicy") => json!("Cluster"),
+        ("spec", "allocateLoadBalancerNodePorts") => json!(true),
+        ("spec", "publishNotReadyAddresses" | "paused") => json!(false),
         (_, "volumeMode") => json!("Filesystem"),
         (_, "dnsPolicy") => json!("ClusterFirst"),
         ("spec", "restartPolicy") => json!("Always"),
@@ -219,8 +290,6 @@ fn is_default(parent: &str, key: &str, value: &Value) -> bool {
         (_, "protocol") => json!("TCP"),
         ("httpGet", "scheme") => json!("HTTP"),
         ("httpGet", "path") => json!("/"),
-        (_, "timeoutSeconds" | "successThreshold") => json!(1),
-        (_, "periodSeconds") => json!(10),
         (_, "failureThreshold") => json!(3),
         (_, "defaultMode") => json!(0o644),
         ("fieldRef", "apiVersion") => json!("v1"),

@@ -1,6 +1,7 @@
 //! The domain model. No I/O and no client; nothing here depends on how an object is stored or
 //! transmitted.
 
+mod apply;
 mod attachment;
 mod code;
 mod command;
@@ -43,6 +44,7 @@ mod topology;
 mod unreachable;
 mod workload;
 
+pub use apply::Applied;
 pub use attachment::{Attachment, CsiDriver, CsiNode};
 pub use code::{Code, Variant};
 pub use command::{Call, Change, Command, DumpMethod, Request, Verb};
@@ -57,8 +59,9 @@ pub use labels::{
 };
 pub use limits::{MAX_MEMBERS, Oversized};
 pub use manifest::{
-    CLAIM_TEMPLATES, IMMUTABLE_FIELDS, Manifests, RELEASE_ANNOTATION, SetSpec, SetSpecs,
-    label_changes, new_labels, relabelled, renamed_templates,
+    CLAIM_TEMPLATES, Coverage, IMMUTABLE_FIELDS, Manifests, RELEASE_ANNOTATION, RawObjects,
+    SetSpec, SetSpecs, Sources, changed_paths, label_changes, new_labels, relabelled,
+    renamed_templates,
 };
 pub use mesh::{has_proxy_of, is_mesh_proxy, is_mesh_switch, is_opt_out};
 pub use meta::{Condition, Meta, OwnerReference, Requirement, Selector};

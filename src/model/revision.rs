@@ -416,7 +416,7 @@ fn field_changes(old: &Value, new: &Value) -> Vec<(ChangedField, FieldChange)> {
 
 /// All values by their paths. The items of a list are addressed by their names; a list without
 /// names is one value.
-fn fields(template: &Value) -> BTreeMap<Vec<&str>, &Value> {
+pub(super) fn fields(template: &Value) -> BTreeMap<Vec<&str>, &Value> {
     let (mut fields, mut pending) = (BTreeMap::new(), vec![(Vec::new(), template)]);
     while let Some((path, value)) = pending.pop() {
         let children: Option<Vec<(&str, &Value)>> = match value {

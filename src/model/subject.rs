@@ -13,6 +13,7 @@ pub enum Subject {
     /// [`Workload::database_subject`].
     Database(String),
     Set(WorkloadName),
+    Deployment(String),
     Pod(PodName),
     Claim(ClaimName),
     Volume(VolumeName),
@@ -43,6 +44,7 @@ impl Subject {
             | Self::Volume(VolumeName(name))
             | Self::Node(NodeName(name))
             | Self::Database(name)
+            | Self::Deployment(name)
             | Self::Service(name)
             | Self::Pdb(name)
             | Self::Autoscaler(name)
@@ -55,6 +57,7 @@ impl Subject {
         let (resource, short, plural) = match self {
             Self::Database(_) => ("database", "database", "databases"),
             Self::Set(_) => ("statefulset", "statefulset", "StatefulSets"),
+            Self::Deployment(_) => ("deployment", "deployment", "Deployments"),
             Self::Pod(_) => ("pod", "pod", "pods"),
             Self::Claim(_) => ("persistentvolumeclaim", "pvc", "PVCs"),
             Self::Volume(_) => ("persistentvolume", "pv", "PVs"),

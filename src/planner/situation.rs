@@ -350,8 +350,17 @@ impl<'a> Situation<'a> {
 
     /// Each replica of a shard, with its primary.
     pub fn shard_replicas(&self) -> impl Iterator<Item = (&PodName, PodName)> {
-        let pods = self.rows().map(|row| &row.pod);
-        pods.filter_map(|pod| Some((pod, self.shard_primary_of(pod)?)))
+        let replicas: Vec<(&PodName, PodName)> = self.with_answers(|answers| {
+            let with_primary = |pod| {
+                let promoter = self.engine.promoter.as_ref()?;
+                Some((pod, (promoter.shard_primary_of)(answers, pod)?))
+            };
+            self.rows()
+                .map(|row| &row.pod)
+                .filter_map(with_primary)
+                .collect()
+        });
+        replicas.into_iter()
     }
 
     /// Whether `pod` is the only primary, or the primary of a shard.

@@ -8,8 +8,6 @@ mod effect;
 mod fixes;
 mod proposal;
 #[cfg(test)]
-mod recorded_tests;
-#[cfg(test)]
 mod tests;
 mod typed;
 
@@ -120,6 +118,10 @@ pub fn check_commands(
 pub fn check_predictions(input: &diff::Input<'_>, container: Option<&str>, diffs: &mut [SetDiff]) {
     let (snapshot, criteria) = (input.snapshot, input.criteria);
     for diff in diffs {
+        let mut options = diff.findings.iter().flat_map(|one| &one.options);
+        if options.all(|option| option.command.is_none()) {
+            continue;
+        }
         let mut sets = snapshot.workloads.iter();
         let Some(set) =
             sets.find(|set| diff.kind == ObjectKind::StatefulSet && set.name() == diff.name)
@@ -127,7 +129,7 @@ pub fn check_predictions(input: &diff::Input<'_>, container: Option<&str>, diffs
             continue;
         };
         let proposals = Proposals {
-            snapshot,
+            snapshot: &snapshot.around(&set.meta.uid),
             criteria,
             container,
             set: &set.meta.uid,

@@ -188,13 +188,13 @@ impl Proposals<'_> {
         let (Some(situation), Some(old_spec), Some((new, new_spec)), false) = (
             self.situation(self.set),
             input.specs.get(&key),
-            input.manifests.set(&set.meta.name),
+            input.written.set(&set.meta.name),
             input.is_report,
         ) else {
             return Verdict::Safe;
         };
         let request = Recreate {
-            manifests: input.manifests,
+            manifests: input.written,
             old_spec,
             new,
             new_spec,

@@ -5,9 +5,12 @@ use serde::Serialize;
 use super::paragraph::{self, Paragraph};
 use super::style::{CRITICAL, DIM, HEADLINE, PLAIN, WARNING};
 use super::{Screen, json};
-use crate::analyze::diff::{ObjectKind, Prediction, SetDiff, is_safe};
+use crate::analyze::diff::{Deletions, ObjectKind, Prediction, SetDiff, is_safe};
 use crate::model::Severity;
 use crate::phrase::count;
+
+/// The most fields that a screen lists as not judged.
+const MAX_NOT_JUDGED: usize = 12;
 
 /// The output of `diff -o json`.
 #[derive(Serialize)]
@@ -18,15 +21,20 @@ pub struct DiffList<'a> {
     kind: &'static str,
     /// Whether something that exists was compared, and nothing has a critical finding or a warning.
     safe: bool,
+    /// The files that were read.
+    files: &'a [String],
+    deletions: &'a Deletions,
     items: &'a [SetDiff],
 }
 
 impl<'a> DiffList<'a> {
-    pub fn new(items: &'a [SetDiff]) -> Self {
+    pub fn new(items: &'a [SetDiff], files: &'a [String], deletions: &'a Deletions) -> Self {
         Self {
             api_version: json::API_VERSION,
             kind: "DiffList",
-            safe: is_safe(items),
+            safe: is_safe(items, deletions),
+            files,
+            deletions,
             items,
         }
     }
@@ -48,10 +56,15 @@ fn section(diff: &SetDiff, screen: &Screen) -> String {
     } = diff;
     let verdict = match diff.problems().count() {
         0 if !diff.exists => "nothing to compare".to_owned(),
+        0 if !diff.not_judged.is_empty() => {
+            format!("{} not judged", count(diff.not_judged.len(), "change"))
+        }
         0 if *kind == ObjectKind::Deployment => {
             "no problem with its PVC, image or Services".to_owned()
         }
-        0 if diff.findings.is_empty() => "no change of its data, members or Services".to_owned(),
+        0 if diff.findings.is_empty() && !diff.changed => {
+            "no change of its data, members or Services".to_owned()
+        }
         0 => "no problem with its data, members or Services".to_owned(),
         problems => count(problems, "problem"),
     };
@@ -104,6 +117,15 @@ fn section(diff: &SetDiff, screen: &Screen) -> String {
             }
             shown.push(command);
         }
+    }
+    if !diff.not_judged.is_empty() {
+        let mut fields = diff.not_judged.clone();
+        if fields.len() > MAX_NOT_JUDGED {
+            let hidden = fields.split_off(MAX_NOT_JUDGED).len();
+            fields.push(format!("and {hidden} more, which -o yaml lists"));
+        }
+        out.push_str(if diff.findings.is_empty() { "" } else { "\n" });
+        line(&mut out, 0, "not judged: ", &fields.join(", "), screen);
     }
     out
 }

@@ -270,5 +270,46 @@ pub(crate) fn read_any(object: Value, snapshot: &mut Snapshot) -> Option<Result<
     })
 }
 
+/// The path of the first field of a manifest that has a wrong type, and what it must be.
+pub(crate) fn mistyped_field(object: &Value) -> Option<(Vec<String>, String)> {
+    use serde_path_to_error::{Segment, deserialize};
+    let mut object = object.clone();
+    drop_nulls(&mut object);
+    let error = match object["kind"].as_str()? {
+        "StatefulSet" => deserialize::<_, StatefulSet>(&object).err(),
+        "Deployment" => deserialize::<_, Deployment>(&object).err(),
+        "Service" => deserialize::<_, Service>(&object).err(),
+        "PersistentVolumeClaim" => deserialize::<_, Claim>(&object).err(),
+        "PodDisruptionBudget" => deserialize::<_, Pdb>(&object).err(),
+        _ => deserialize::<_, NetworkPolicy>(&object).err(),
+    }?;
+    let key = |segment: &Segment| match segment {
+        Segment::Seq { index } => Some(index.to_string()),
+        Segment::Map { key } => Some(key.clone()),
+        Segment::Enum { .. } | Segment::Unknown => None,
+    };
+    // The message quotes the value, and names a type of Rust.
+    let message = error.inner().to_string();
+    let predicate = match message.rsplit("expected ").next()? {
+        "i32" | "i64" | "u16" | "u32" | "u64" => "must be a whole number",
+        "a string" => "must be text",
+        "a boolean" => "must be true or false",
+        "a sequence" => "must be a list",
+        _ => "has a wrong type",
+    };
+    let path = error.path().iter().filter_map(key).collect();
+    Some((path, predicate.to_owned()))
+}
+
+/// Reduces a workload, a Service or a PVC as [`scrub`] does.
+pub(crate) fn scrub_any(object: Value) -> Value {
+    match object["kind"].as_str() {
+        Some("StatefulSet") => scrub::<StatefulSet>(object),
+        Some("Deployment") => scrub::<Deployment>(object),
+        Some("Service") => scrub::<Service>(object),
+        _ => scrub::<Claim>(object),
+    }
+}
+
 #[cfg(test)]
 mod tests;

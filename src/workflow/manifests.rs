@@ -9,19 +9,25 @@ use crate::phrase::{list, name_or_quote, quote};
 use crate::terminal::Ui;
 use crate::workflow::context::Context;
 
-/// The paths of files and directories; `-` is standard input.
+/// The manifests that a command reads.
 #[derive(Clone, Debug)]
-pub(crate) struct ManifestFiles(pub(crate) Vec<String>);
+pub(crate) struct ManifestFiles {
+    /// Files and directories; `-` is standard input.
+    pub(crate) paths: Vec<String>,
+    pub(crate) is_recursive: bool,
+}
 
 impl ManifestFiles {
     pub(crate) fn uses_stdin(&self) -> bool {
-        self.0.iter().any(|path| path == "-")
+        self.paths.iter().any(|path| path == "-")
     }
 
     /// The flags by which another command reads the same files.
     pub(crate) fn flags(&self) -> String {
-        let paths = self.0.iter();
-        paths.map(|path| format!("-f {}", quote(path))).join(" ")
+        let paths = self.paths.iter().map(|path| format!("-f {}", quote(path)));
+        paths
+            .chain(self.is_recursive.then(|| "-R".to_owned()))
+            .join(" ")
     }
 
     pub(crate) fn read(&self, ui: &Ui) -> Result<Documents, Failure> {
@@ -32,7 +38,8 @@ impl ManifestFiles {
                 .hint("put `helm template ... |` before the command, or pass a file"));
         }
         let stdin = std::io::stdin().lock();
-        archive::read_manifests(&self.0, stdin).map_err(|error| invalid(&error))
+        archive::read_manifests(&self.paths, self.is_recursive, stdin)
+            .map_err(|error| invalid(&error))
     }
 }
 

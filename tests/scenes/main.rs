@@ -46,7 +46,7 @@ mod postgres;
 #[path = "../it/support/program.rs"]
 mod program;
 #[expect(dead_code, reason = "the tests of the mover need more of it")]
-#[path = "../../mover/tests/mover/support/random.rs"]
+#[path = "../mover/support/random.rs"]
 mod random;
 #[path = "../live/support/read_set.rs"]
 mod read_set;
@@ -97,6 +97,7 @@ mod interruptions;
 mod kafka;
 mod kept_volumes;
 mod labels;
+mod manifest_files;
 mod migrate;
 mod migrate_interference;
 mod migrate_other_users;
@@ -153,6 +154,8 @@ mod tenant_journal;
 mod tenant_owner;
 mod tenant_quote;
 mod tenant_secrets;
+#[path = "../it/support/tls.rs"]
+mod tls;
 mod traffic;
 mod unused;
 mod upgrades;

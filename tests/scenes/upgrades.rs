@@ -86,7 +86,7 @@ fn diff_names_each_kind_of_harm_and_changes_nothing() {
         (&[], &[]),
         (&[("postgres:17", "postgres:17.7"), ("64MB", "128MB")], &[]),
         (&[("replicas: 3", "replicas: 4")], &[]),
-        (&[("  replicas: 3\n", "")], &[]),
+        (&[("  replicas: 3\n", "")], &["members-unknown"]),
         (
             &[("app: db", "app: orders")],
             &["immutable-field", "service-loses-primary"],
@@ -154,8 +154,7 @@ fn the_commands_that_diff_prints_end_its_problems() {
 
 #[test]
 fn diff_advises_a_migration_only_to_a_class_that_can_be_used() {
-    let mut scene = before_upgrade();
-    scene.install_mover();
+    let scene = before_upgrade();
     let manifest = changed(&[("local-path", "fast")]);
     let command = "kubectl stateful migrate db --storage-class fast -n shop";
     let screen = run_with(&scene, &manifest, &["diff"]).expect_exit(8);
@@ -206,7 +205,10 @@ fn diff_knows_what_helm_deletes_and_what_replaces_it() {
     answer_probes(&scene);
     let set = "metadata: {name: db, labels: {app: db}, annotations: {kubectl";
     let renamed = changed(&[(set, &set.replace("name: db", "name: orders"))]);
-    let from_helm = |manifest: &str| format!("---\n# Source: db/templates/db.yaml\n{manifest}");
+    let from_helm = |manifest: &str| {
+        let rest = manifest.replacen("---\n", "---\n# Source: db/templates/db.yaml\n", 1);
+        format!("---\n# Source: db/templates/secret.yaml\n{rest}")
+    };
     assert_eq!(problems(&scene, &renamed), ["starts-empty"]);
     assert_eq!(
         problems(&scene, &from_helm(&renamed)),
@@ -219,6 +221,13 @@ fn diff_knows_what_helm_deletes_and_what_replaces_it() {
         problems(&scene, &from_helm(&other_service)),
         ["service-loses-primary"]
     );
+
+    // This may be the output of `helm template --show-only`.
+    let one_template = format!("---\n# Source: db/templates/db.yaml\n{other_service}");
+    let unsure = run_with(&scene, &one_template, &["diff"]).expect_exit(8);
+    assert!(unsure.contains("deletions were not checked") && !unsure.contains("CRITICAL"));
+    let whole = run_with(&scene, &other_service, &["diff", "--whole-release"]).expect_exit(8);
+    assert!(whole.contains("CRITICAL"), "{whole:?}");
 }
 
 #[test]
@@ -268,11 +277,11 @@ fn bad_manifests_get_a_clear_error_without_their_values() {
         (String::new(), "has no Kubernetes object"),
         (
             "Error: hunter2 is not a chart".to_owned(),
-            "has no Kubernetes object",
+            "has an object without the field kind in line 1",
         ),
         (
             changed(&[("replicas: 3", "replicas: hunter2")]),
-            "has a field of a wrong type",
+            "whose spec.replicas must be a whole number, in line",
         ),
         (
             changed(&[("replicas: 3", "replicas: [hunter2")]),

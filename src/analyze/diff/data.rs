@@ -64,7 +64,54 @@ pub(super) fn predict(update: &Update<'_>) -> Vec<Prediction> {
         new_server,
     ));
     findings.extend(check_user(update, &servers));
+    findings.extend(check_first_start(update, old_server, new_server));
     findings
+}
+
+/// The variables with which the usual images create a user or a database on an empty volume.
+const FIRST_START_VARIABLES: [&str; 13] = [
+    "MARIADB_DATABASE",
+    "MARIADB_USER",
+    "MONGO_INITDB_ROOT_USERNAME",
+    "MONGODB_ROOT_USER",
+    "MYSQL_DATABASE",
+    "MYSQL_USER",
+    "POSTGRES_DATABASE",
+    "POSTGRES_DB",
+    "POSTGRES_REPLICATION_USER",
+    "POSTGRES_USER",
+    "POSTGRESQL_DATABASE",
+    "POSTGRESQL_USERNAME",
+    "RABBITMQ_DEFAULT_USER",
+];
+
+fn check_first_start(
+    update: &Update<'_>,
+    old: &ContainerSpec,
+    new: &ContainerSpec,
+) -> Option<Prediction> {
+    let values = |spec: &SetSpec, server: &ContainerSpec| -> Vec<(&str, String)> {
+        let value = |name| Some((name, spec.variable(&server.name, name)?.to_owned()));
+        FIRST_START_VARIABLES
+            .into_iter()
+            .filter_map(value)
+            .collect()
+    };
+    let before = values(update.old_spec, old);
+    let mut changed = values(update.new_spec, new);
+    // A chart may give the same value to a variable of another name.
+    changed.retain(|(_, value)| before.iter().all(|(_, known)| known != value));
+    changed.retain(|(_, value)| !["", "postgres", "root"].contains(&value.as_str()));
+    let names: Vec<&str> = changed.into_iter().map(|(name, _)| name).collect();
+    if names.is_empty() {
+        return None;
+    }
+    let message = format!(
+        "the new value of {} creates no user or database: that happens only on an empty volume",
+        few(&names)
+    );
+    let finding = Prediction::new(Severity::Warning, Kind::FirstStartOnly, update.old, message);
+    Some(finding.option("create it in the database first, or keep the value", None))
 }
 
 /// Compares the arguments by which a server chooses its files.

@@ -3,7 +3,7 @@
 use super::{Kind, Prediction, Running, Update};
 use crate::analyze::facts::upgrade::short_image;
 use crate::model::{
-    Allow, Change, ChangedField, ClaimPolicy, Command, MAX_MEMBERS, ObjectionKind, PodName,
+    Allow, Change, ChangedField, ClaimPolicy, Command, MAX_MEMBERS, Needs, ObjectionKind, PodName,
     Request, Severity, TemplateDifference, UpdateStrategy, Verb, Workload, new_labels,
 };
 use crate::phrase::{agree, few};
@@ -12,20 +12,83 @@ use crate::phrase::{agree, few};
 const SHOWN_CHANGES: usize = 2;
 
 pub(super) fn predict(update: &Update<'_>) -> Vec<Prediction> {
-    // Without the field, Helm and kubectl keep what an autoscaler or a user has set.
-    let mut new = update.new.clone();
-    if !update.new_spec.sets("replicas") {
-        new.replicas = update.old.replicas;
-    }
-    if !update.new_spec.sets("updateStrategy") && update.old.is_rollout_frozen() {
-        new.update = UpdateStrategy::OnDelete;
-    }
+    let new = update.new;
     let found = [
-        removed(update, &new),
-        added(update, &new),
-        restarted(update, &new),
+        unknown_replicas(update),
+        removed(update, new),
+        added(update, new),
+        restarted(update, new),
+        restarted_together(update),
     ];
     found.into_iter().flatten().collect()
+}
+
+/// The manifest lacks `replicas`, and nothing shows whether the installed one had that field.
+fn unknown_replicas(update: &Update<'_>) -> Option<Prediction> {
+    let old = update.old;
+    let applied = update
+        .running
+        .input
+        .applied("StatefulSet", &old.meta.name)?;
+    if !applied.uncertain.iter().any(|field| field == "replicas") {
+        return None;
+    }
+    let reset = Workload {
+        replicas: 1,
+        ..update.new.clone()
+    };
+    let worst = removed(update, &reset).or_else(|| added(update, &reset))?;
+    let message = "it is unknown whether replicas is reset to 1: it is, if the installed manifest \
+                   has that field";
+    let finding = Prediction::new(Severity::Warning, Kind::MembersUnknown, old, message);
+    let details = [format!("then {}", worst.message)].into_iter();
+    let action = format!(
+        "look at the installed manifest, or set replicas: {}",
+        old.replicas
+    );
+    Some(
+        finding
+            .details(details.chain(worst.details))
+            .option(action, None),
+    )
+}
+
+/// <https://kubernetes.io/docs/concepts/workloads/controllers/statefulset/#maximum-unavailable-pods>
+fn restarted_together(update: &Update<'_>) -> Option<Prediction> {
+    let Update { old, new, .. } = *update;
+    let UpdateStrategy::RollingUpdate {
+        max_unavailable: Some(limit),
+        partition,
+    } = &new.update
+    else {
+        return None;
+    };
+    let allowed = match limit.strip_suffix('%') {
+        Some(percent) => new.replicas * percent.parse::<u32>().ok()?.min(100) / 100,
+        None => limit.parse().ok()?,
+    };
+    let together = allowed.min(old.replicas.min(new.replicas).saturating_sub(*partition));
+    if together < 2 || template_changes(update).is_empty() {
+        return None;
+    }
+    let mut parts = update.running.topology.parts.iter();
+    let has_votes = parts.any(|part| part.needs == Needs::Quorum);
+    let (severity, result) = if has_votes && 2 * together >= new.replicas {
+        (Severity::Critical, ", and the quorum is lost")
+    } else {
+        (Severity::Warning, "")
+    };
+    let message = format!(
+        "{together} of {} members restart together{result}",
+        new.replicas
+    );
+    let finding = Prediction::new(severity, Kind::RestartsTogether, old, message);
+    let cause = "Kubernetes 1.37 obeys maxUnavailable, and earlier versions can".to_owned();
+    Some(
+        finding
+            .details([cause])
+            .option("set maxUnavailable: 1", None),
+    )
 }
 
 /// The members of `set`, from the highest ordinal, for which `is_listed` is true.
@@ -120,6 +183,10 @@ fn restarted(update: &Update<'_>, new: &Workload) -> Option<Prediction> {
     let restarted = members(old, |ordinal| {
         new.ordinals().contains(&ordinal) && !new.is_below_partition(ordinal)
     });
+    if matches!(new.update, UpdateStrategy::Other(_)) {
+        let message = "the pod template changes; it is unknown how this updateStrategy applies it";
+        return Some(note(message.to_owned()).details(changes));
+    }
     if new.update == UpdateStrategy::OnDelete || restarted.is_empty() {
         let finding = note("the pod template changes, but no pod restarts by itself".to_owned());
         let action = "after the upgrade, restart them by roles";
@@ -155,7 +222,8 @@ fn restarted(update: &Update<'_>, new: &Workload) -> Option<Prediction> {
     }
 
     // An upgrade that sets the strategy ends a freeze, or fails on it.
-    Some(if update.new_spec.sets("updateStrategy") {
+    let written = running.input.written.specs.get(&old.meta.name);
+    Some(if written.is_some_and(|spec| spec.sets("updateStrategy")) {
         let action = "to restart by roles, upgrade with the updateStrategy OnDelete; then";
         finding.option(action, rollout)
     } else {

@@ -1,6 +1,8 @@
 //! What manifests would do to the running databases of a namespace.
 //!
 //! ```text
+//! changes   which of the changed fields have a rule
+//! releases  what Helm deletes
 //! fields    what the API server rejects
 //! data      whether each member finds its data, and can open it
 //! outside   the same for PVCs and databases that belong to no StatefulSet
@@ -9,14 +11,16 @@
 //! rules     what `status` would newly report
 //! ```
 
+mod changes;
 mod data;
 mod fields;
 mod members;
 mod outside;
+mod releases;
 mod rules;
 mod services;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
@@ -25,15 +29,23 @@ use super::{Analysis, Criteria};
 use crate::engine_api::Engine;
 use crate::engines;
 use crate::model::{
-    Call, Claim, Command, Manifests, Meta, Namespace, Pod, PodName, RELEASE_ANNOTATION, Remedy,
-    Request, SetSpec, SetSpecs, Severity, Snapshot, Subject, Topology, Workload, WorkloadName,
+    Applied, Call, Command, Manifests, Namespace, Pod, PodName, Remedy, Request, Service, SetSpec,
+    SetSpecs, Severity, Snapshot, Subject, Topology, Workload, WorkloadName,
 };
 use crate::phrase::{CommandLine, Text, command};
+use changes::Account;
+pub use releases::Deletions;
+use releases::Releases;
 pub use services::{lost_by_rollback, needs_new_labels};
 
 /// The manifests, and what they are compared with.
 pub struct Input<'a> {
+    /// Each object as it is after the apply.
     pub manifests: &'a Manifests,
+    /// The same as they are written.
+    pub written: &'a Manifests,
+    /// Those that exist, by their kinds and names.
+    pub applied: &'a BTreeMap<(String, String), Applied>,
     /// The databases that they may concern.
     pub snapshot: &'a Snapshot,
     pub specs: &'a SetSpecs,
@@ -46,6 +58,10 @@ pub struct Input<'a> {
 }
 
 impl Input<'_> {
+    fn applied(&self, kind: &str, name: &str) -> Option<&Applied> {
+        self.applied.get(&(kind.to_owned(), name.to_owned()))
+    }
+
     /// The command that gives a StatefulSet the immutable fields of the manifests.
     pub fn recreation(&self, set: &Workload) -> Command {
         let arguments = format!(
@@ -67,24 +83,44 @@ pub enum ObjectKind {
     StatefulSet,
     Deployment,
     Pvc,
+    Service,
 }
 
-/// What the manifests do to one StatefulSet, to a database in a Deployment, or to a PVC of neither.
+/// What the manifests do to one StatefulSet with its Services, or to another object.
 #[derive(Clone, Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
 pub struct SetDiff {
     pub namespace: Namespace,
     pub kind: ObjectKind,
     pub name: WorkloadName,
     /// Whether it exists in the cluster. Otherwise nothing was compared for it.
     pub exists: bool,
-    /// The engine with its version, as `status` shows it; empty for a PVC.
+    /// The engine with its version, as `status` shows it; empty if there is none.
     pub engine: String,
     /// The most severe first.
     pub findings: Vec<Prediction>,
+    /// Whether one of its fields changes.
+    pub changed: bool,
+    /// The changed fields whose consequences no rule knows.
+    pub not_judged: Vec<String>,
 }
 
 impl SetDiff {
+    fn new(namespace: &Namespace, kind: ObjectKind, name: &str, mut account: Account) -> Self {
+        account.findings.sort_by_key(|finding| finding.severity);
+        Self {
+            namespace: namespace.clone(),
+            kind,
+            name: name.into(),
+            exists: true,
+            engine: String::new(),
+            findings: account.findings,
+            changed: account.is_changed,
+            not_judged: account.not_judged,
+        }
+    }
+
     /// The findings that need an action before the manifests are applied.
     pub fn problems(&self) -> impl Iterator<Item = &Prediction> {
         let findings = self.findings.iter();
@@ -93,8 +129,9 @@ impl SetDiff {
 }
 
 /// Whether something that exists was compared, and nothing has a problem.
-pub fn is_safe(diffs: &[SetDiff]) -> bool {
+pub fn is_safe(diffs: &[SetDiff], deletions: &Deletions) -> bool {
     diffs.iter().any(|diff| diff.exists)
+        && !deletions.is_suspected
         && diffs.iter().all(|diff| diff.problems().next().is_none())
 }
 
@@ -120,6 +157,12 @@ pub struct Prediction {
 #[strum(serialize_all = "kebab-case")]
 pub enum Kind {
     ImmutableField,
+    Rejected,
+    Conflict,
+    FirstStartOnly,
+    MembersUnknown,
+    RestartsTogether,
+    ServiceLosesPort,
     StartsEmpty,
     CannotOpenData,
     CompatibilityUnknown,
@@ -173,10 +216,11 @@ impl Prediction {
 /// change.
 pub fn diff(input: &Input<'_>) -> Vec<SetDiff> {
     let analysis = Analysis::new(input.snapshot, input.criteria);
-    let releases = &releases(input.manifests, input.snapshot);
+    let releases = &Releases::replaced(input.manifests, input.snapshot);
     let new_findings = rules::new_findings(input, releases);
 
     let mut diffs = Vec::new();
+    let mut services_of_sets = BTreeSet::new();
     for sets in input.snapshot.databases() {
         let database = analysis.database(&sets);
         for (&old, facts) in sets.iter().zip(&database.sets) {
@@ -193,7 +237,17 @@ pub fn diff(input: &Input<'_>) -> Vec<SetDiff> {
             if !findings.iter().any(|one| one.is(Kind::StatefulsetDeleted)) {
                 rules::add(&mut findings, old, &new_findings);
             }
-            if findings.is_empty() && running.manifest().is_none() {
+            let mut account = running.account(findings);
+            for service in running.services() {
+                let name = &service.meta.name;
+                if let Some(applied) = input.applied("Service", name)
+                    && services_of_sets.insert(name.clone())
+                {
+                    let of_service = changes::of_service(applied, name, true);
+                    account.include(of_service, &format!("service/{name}"));
+                }
+            }
+            if account.findings.is_empty() && !account.is_changed && running.manifest().is_none() {
                 continue;
             }
 
@@ -202,86 +256,52 @@ pub fn diff(input: &Input<'_>) -> Vec<SetDiff> {
                 Some(version) => format!("{} {version}", head.engine.title),
                 None => head.engine.title.clone(),
             };
-            diffs.push(section(old, engine, findings));
+            diffs.push(section(old, engine, account));
         }
     }
 
-    diffs.extend(outside::diff(input, releases));
+    diffs.extend(outside::diff(input, releases, &services_of_sets));
 
     for new in &input.manifests.objects.workloads {
-        let mut running = input.snapshot.workloads.iter();
-        if running.all(|old| old.meta.name != new.meta.name) {
+        if input.applied("StatefulSet", &new.meta.name).is_none() {
             let (engine, recognised) = engines::recognise(new, input.criteria.engine.as_deref());
             let finding = data::of_new_set(input, releases, engine, new);
             diffs.push(SetDiff {
                 exists: false,
-                ..section(new, recognised.title, vec![finding])
+                ..section(new, recognised.title, Account::of(vec![finding]))
             });
         }
     }
     diffs
 }
 
-fn section(set: &Workload, engine: String, mut findings: Vec<Prediction>) -> SetDiff {
-    findings.sort_by_key(|finding| finding.severity);
+fn section(set: &Workload, engine: String, account: Account) -> SetDiff {
+    let meta = &set.meta;
     SetDiff {
-        namespace: set.meta.namespace.clone(),
-        kind: ObjectKind::StatefulSet,
-        name: set.name(),
-        exists: true,
         engine,
-        findings,
+        ..SetDiff::new(
+            &meta.namespace,
+            ObjectKind::StatefulSet,
+            &meta.name,
+            account,
+        )
     }
 }
 
-/// The Helm releases of which the manifests are the next version.
-struct Releases<'a>(BTreeSet<&'a str>);
-
-impl Releases<'_> {
-    /// Whether Helm deletes an object if the manifests lack it.
-    fn own(&self, object: &Meta) -> bool {
-        let release = object.annotations.get(RELEASE_ANNOTATION);
-        release.is_some_and(|release| self.0.contains(release.as_str()))
-    }
-
-    /// Whether Helm deletes a PVC, because it has created it and the manifests lack it.
-    fn delete(&self, claim: &Claim, manifests: &Manifests) -> bool {
-        let mut kept = manifests.objects.claims.iter();
-        let release = claim.release.as_deref();
-        release.is_some_and(|release| self.0.contains(release))
-            && kept.all(|kept| kept.meta.name != claim.meta.name)
-    }
-}
-
-fn releases<'a>(manifests: &'a Manifests, snapshot: &'a Snapshot) -> Releases<'a> {
-    // `helm template --show-only` prints a part of a release.
-    let objects = &manifests.objects;
-    let has_workload = !objects.workloads.is_empty() || !manifests.deployments.is_empty();
-    if !manifests.is_from_helm || objects.services.is_empty() || !has_workload {
-        return Releases(BTreeSet::new());
-    }
-    let sets = snapshot.workloads.iter().map(|set| &set.meta);
-    let sets = sets.filter(|meta| manifests.set(&meta.name).is_some());
-    let services = snapshot.services.iter().map(|service| &service.meta);
-    let services = services.filter(|meta| manifests.service(&meta.name).is_some());
-    let applied = sets
-        .chain(services)
-        .filter_map(|meta| Some(meta.annotations.get(RELEASE_ANNOTATION)?.as_str()));
-    let labelled = objects.workloads.iter().filter_map(Workload::release);
-    Releases(applied.chain(labelled).collect())
-}
-
-/// Whether the manifests may change a StatefulSet or the way to it, so that its members must be
-/// queried.
-pub fn concerns(manifests: &Manifests, snapshot: &Snapshot, set: &Workload) -> bool {
-    let pods = snapshot.pods_of(&[set]);
-    let mut changed = snapshot
-        .services
-        .iter()
-        .filter(|service| manifests.service(&service.meta.name).is_some());
-    manifests.set(&set.meta.name).is_some()
-        || releases(manifests, snapshot).own(&set.meta)
-        || changed.any(|service| pods.iter().any(|pod| service.selects(pod)))
+/// The names of the StatefulSets that the manifests may change, or the way to them, so that their
+/// members must be queried.
+pub fn concerned(manifests: &Manifests, snapshot: &Snapshot) -> BTreeSet<String> {
+    let releases = Releases::replaced(manifests, snapshot);
+    let mut changed: Vec<&Service> = snapshot.services.iter().collect();
+    changed.retain(|service| manifests.ports.contains_key(&service.meta.name));
+    let is_reached = |set: &Workload| {
+        let mut pods = snapshot.pods_of(&[set]).into_iter();
+        pods.any(|pod| changed.iter().any(|service| service.selects(pod)))
+    };
+    let sets = snapshot.workloads.iter().filter(|set| {
+        manifests.specs.contains_key(&set.meta.name) || releases.own(&set.meta) || is_reached(set)
+    });
+    sets.map(|set| set.meta.name.clone()).collect()
 }
 
 /// A StatefulSet of the cluster.
@@ -336,6 +356,37 @@ impl<'a> Running<'a> {
         findings.extend(data::deleted_claims(self));
         findings.extend(members::predict(update));
         findings
+    }
+
+    /// Adds to its findings what the apply does to its other fields.
+    fn account(&self, findings: Vec<Prediction>) -> Account {
+        let Some(applied) = self.input.applied("StatefulSet", &self.old.meta.name) else {
+            return Account::of(findings);
+        };
+        let has = |kind| findings.iter().any(|one| one.is(kind));
+        let server = engines::template_server(self.engine, self.old)
+            .filter(|_| self.old.has_claims() && !self.engine.is_generic())
+            .filter(|_| !has(Kind::CompatibilityUnknown));
+        let mut account = changes::of_set(applied, &self.old.into(), server.map(|one| &one.name));
+        // That finding names the fields, and the API server does not.
+        if has(Kind::ImmutableField) {
+            account.findings.retain(|one| !one.is(Kind::Rejected));
+        }
+        if self.input.is_report {
+            let unseen = "variables, arguments and annotations, which a report lacks";
+            account.not_judged.push(unseen.to_owned());
+        }
+        account.findings.splice(..0, findings);
+        account
+    }
+
+    /// The Services that lead to its pods.
+    fn services(&self) -> impl Iterator<Item = &'a Service> {
+        let services = self.input.snapshot.services.iter();
+        services.filter(|service| {
+            service.selects_labels(&self.old.template.labels)
+                || self.pods.iter().any(|pod| service.selects(pod))
+        })
     }
 
     /// A run that has stopped, or a recreation whose pods have not restarted yet.

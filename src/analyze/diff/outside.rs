@@ -1,5 +1,8 @@
-//! The data of a release that no StatefulSet has: databases in Deployments, and other PVCs.
+//! The objects of a release beside its StatefulSets: Deployments, PVCs and other Services.
 
+use std::collections::BTreeSet;
+
+use super::changes::{self, Account};
 use super::data::{check_image, deleted_claim};
 use super::{Input, Kind, ObjectKind, Prediction, Releases, SetDiff};
 use crate::analyze::deployed_databases;
@@ -12,7 +15,12 @@ use crate::model::{
     Claim, ContainerSpec, Deployment, PodTemplate, Severity, Subject, Topology, Workload,
 };
 
-pub(super) fn diff(input: &Input<'_>, releases: &Releases<'_>) -> Vec<SetDiff> {
+/// The Services in `shown` are part of a StatefulSet's result.
+pub(super) fn diff(
+    input: &Input<'_>,
+    releases: &Releases<'_>,
+    shown: &BTreeSet<String>,
+) -> Vec<SetDiff> {
     let snapshot = input.snapshot;
     let is_of_set = |claim: &Claim| {
         let mut sets = snapshot.workloads.iter();
@@ -40,25 +48,41 @@ pub(super) fn diff(input: &Input<'_>, releases: &Releases<'_>) -> Vec<SetDiff> {
         } else if findings.is_empty() {
             continue;
         }
-        findings.sort_by_key(|finding| finding.severity);
+        let applied = input.applied("Deployment", &meta.name);
+        let mut account = applied.map_or_default(|one| changes::of_deployment(one, &meta.name));
+        account.findings.extend(findings);
         diffs.push(SetDiff {
-            namespace: meta.namespace.clone(),
-            kind: ObjectKind::Deployment,
-            name: meta.name.as_str().into(),
-            exists: true,
             engine: engine_of(input, database.deployment).title.to_owned(),
-            findings,
+            ..SetDiff::new(&meta.namespace, ObjectKind::Deployment, &meta.name, account)
         });
     }
+    let databases: BTreeSet<String> = diffs.iter().map(|diff| diff.name.0.clone()).collect();
 
-    diffs.extend(deleted.into_iter().map(|claim| SetDiff {
-        namespace: claim.meta.namespace.clone(),
-        kind: ObjectKind::Pvc,
-        name: claim.meta.name.as_str().into(),
-        exists: true,
-        engine: String::new(),
-        findings: vec![deleted_claim(claim)],
+    diffs.extend(deleted.into_iter().map(|claim| {
+        let (meta, account) = (&claim.meta, Account::of(vec![deleted_claim(claim)]));
+        SetDiff::new(&meta.namespace, ObjectKind::Pvc, &meta.name, account)
     }));
+
+    for ((kind, name), applied) in input.applied {
+        let (kind, account) = match kind.as_str() {
+            "Deployment" if !databases.contains(name) => (
+                ObjectKind::Deployment,
+                changes::of_deployment(applied, name),
+            ),
+            "Service" if !shown.contains(name.as_str()) => (
+                ObjectKind::Service,
+                changes::of_service(applied, name, false),
+            ),
+            "PersistentVolumeClaim" => (ObjectKind::Pvc, changes::of_claim(input, applied, name)),
+            _ => continue,
+        };
+        // The labels of each object of a chart change with its version.
+        if !account.findings.is_empty() || !account.not_judged.is_empty() {
+            let namespace = applied.before["metadata"]["namespace"].as_str();
+            let namespace = namespace.unwrap_or_default().into();
+            diffs.push(SetDiff::new(&namespace, kind, name, account));
+        }
+    }
     diffs
 }
 

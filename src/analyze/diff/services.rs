@@ -57,11 +57,16 @@ fn predict_one(running: &Running<'_>, new: &Workload, service: &Service) -> Opti
             message,
         )
     };
+    let needed = needed_pods(running, service);
+    // It may wait for pods with the labels of the new template.
+    let may_wait = |(key, value)| new.template.labels.get(key) == Some(value);
+    if needed.is_empty() && !service.selector.iter().any(may_wait) {
+        return None;
+    }
     let manifest = running.input.manifests.service(name);
     let next = manifest.unwrap_or(service);
     let is_selected_later = |pod: &&Pod| next.selects_labels(&next_labels(running.old, new, pod));
 
-    let needed = needed_pods(running, service);
     if needed.is_empty() {
         let is_waiting = running
             .input
@@ -92,14 +97,6 @@ fn predict_one(running: &Running<'_>, new: &Workload, service: &Service) -> Opti
             finding(Kind::ServiceLosesPrimary, message)
                 .option("move its clients to another Service first", None)
         });
-    }
-    if next.is_headless() && !service.is_headless() {
-        let message =
-            format!("the API server rejects the change of the clusterIP of service/{name}");
-        return Some(finding(Kind::ImmutableField, message).option(
-            "delete that Service just before the upgrade; its clients fail meanwhile",
-            None,
-        ));
     }
     // Something else than Kubernetes then chooses its pods.
     if next.selector.is_empty() {

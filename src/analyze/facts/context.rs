@@ -63,6 +63,7 @@ impl<'a> DatabaseContext<'a> {
                 | Subject::Service(_)
                 | Subject::Pdb(_)
                 | Subject::Autoscaler(_)
+                | Subject::Deployment(_)
                 | Subject::Unread(_) => None,
             };
             Some((set, ordinal?))

@@ -361,7 +361,7 @@
 - codes: [probe-failed]
   texts: [forbidden]
   options:
-    - get the permission to create pods/exec
+    - ask for both verbs on pods/exec; `create` alone is enough only for kubectl
 - codes: [probe-failed]
   texts: [cannot reach the kubelet, the kubelet of its node cannot be reached]
   options:

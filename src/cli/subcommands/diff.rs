@@ -25,6 +25,9 @@ pub(in crate::cli) struct Args {
     #[arg(long, value_name = "FILE|DIR|-", value_hint = clap::ValueHint::AnyPath,
           value_parser = clap::builder::NonEmptyStringValueParser::new())]
     from: Option<String>,
+    /// The manifests are a whole Helm release, so Helm deletes what they lack
+    #[arg(long)]
+    whole_release: bool,
     /// Output format
     #[arg(long, short, value_enum, value_name = "FORMAT")]
     output: Option<DataFormat>,
@@ -36,6 +39,7 @@ pub(super) async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     let request = diff::Request {
         manifests: args.manifests.files(),
         from: args.from,
+        is_whole_release: args.whole_release,
         output: args.output.map(Format::from),
         queries: args.probes.queries(),
     };

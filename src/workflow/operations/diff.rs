@@ -1,17 +1,20 @@
 //! `diff`: shows what manifests would do to the running databases.
 
+use std::collections::BTreeMap;
+
 use itertools::Itertools;
 
-use crate::analyze::diff::{self, Input, SetDiff};
+use crate::analyze::diff::{self, Deletions, Input, SetDiff};
 use crate::analyze::{Criteria, group_by_links, group_by_objects};
 use crate::archive::{self, Documents};
-use crate::cluster::{Cluster, Scope};
+use crate::cluster::{Cluster, ClusterError, Scope};
 use crate::collect::{
-    Keep, ReadRequest, probe_members, read_cluster, read_deployments, read_specs,
+    Keep, ReadRequest, probe_members, read_cluster, read_deployments, read_whole_objects,
+    try_results,
 };
 use crate::failure::{Failure, FailureKind};
-use crate::model::{Manifests, Namespace, Resource, SetSpecs, Snapshot};
-use crate::phrase::{few, text};
+use crate::model::{Applied, Manifests, Namespace, RawObjects, Resource, SetSpec, Snapshot};
+use crate::phrase::{count, few, text};
 use crate::terminal::Written;
 use crate::view::diff::DiffList;
 use crate::view::{self, json};
@@ -29,13 +32,11 @@ const REQUIRED: [Resource; 4] = [
     Resource::Services,
 ];
 
-const NOT_COMPARED: &str =
-    "not compared: Secrets and ConfigMaps, such as a new password, and objects without data";
-
 pub(crate) struct Request {
     pub(crate) manifests: ManifestFiles,
     /// A file in place of the cluster.
     pub(crate) from: Option<String>,
+    pub(crate) is_whole_release: bool,
     pub(crate) output: Option<Format>,
     pub(crate) queries: Queries,
 }
@@ -45,7 +46,11 @@ pub(super) struct Compared {
     namespace: Namespace,
     manifests: Manifests,
     snapshot: Snapshot,
-    specs: SetSpecs,
+    /// What becomes of each object of the manifests that exists.
+    applied: BTreeMap<(String, String), Applied>,
+    /// Why the API server has not seen all results.
+    unvalidated: Option<String>,
+    deletions: Deletions,
     is_report: bool,
     /// The StatefulSets that the manifests do not concern.
     others: Vec<String>,
@@ -57,7 +62,10 @@ pub(crate) async fn run(args: &Request, context: &Context) -> Result<(), Failure
         let message = "only one of -f and --from can be standard input";
         return Err(Failure::new(FailureKind::Usage, message));
     }
-    let documents = args.manifests.read(&context.ui)?;
+    let mut documents = args.manifests.read(&context.ui)?;
+    if args.is_whole_release {
+        documents.declare_whole_release();
+    }
     let criteria = &args.queries.criteria();
     let compared = if let Some(path) = &args.from {
         read_file(path, documents, criteria, context)?
@@ -66,17 +74,18 @@ pub(crate) async fn run(args: &Request, context: &Context) -> Result<(), Failure
         let (namespace, manifests) =
             decode_manifests(context, documents, cluster.default_namespace())?;
         let request = &args.queries.request(Scope::One(namespace.clone()), None);
-        Box::pin(Compared::read(
-            cluster, request, namespace, manifests, context,
-        ))
-        .await?
+        let read = Compared::read(cluster, request, namespace, manifests, context);
+        let mut compared = Box::pin(read).await?;
+        let error = try_results(cluster, &compared.namespace, &mut compared.applied).await;
+        compared.unvalidated = error.as_ref().map(ClusterError::to_string);
+        compared
     };
 
     let container = args.queries.container.as_deref();
     let diffs = compared.diffs(&args.manifests, criteria, container);
-    print(&diffs, args.output, context)?;
+    print(&compared, &diffs, args.output, context)?;
     explain_gaps(&compared, &diffs, context);
-    if !diff::is_safe(&diffs) {
+    if !diff::is_safe(&diffs, &compared.deletions) {
         return Err(Failure::silent(FailureKind::Findings));
     }
     Ok(())
@@ -101,6 +110,7 @@ impl Compared {
         }
 
         read_deployments(cluster, &request.scope, Keep::Nothing, &mut collected).await?;
+        let deletions = Deletions::of(&manifests, &collected.snapshot);
         let others = select(&mut collected.snapshot, &manifests)?;
         let journals = context.namespaces.of_journals.clone();
         journal::read_unfinished(
@@ -111,8 +121,11 @@ impl Compared {
         )
         .await;
         probe_members(cluster, request, &mut collected, &report_progress).await;
+        let objects = read_whole_objects(cluster, &namespace, &manifests.raw).await?;
         Ok(Self {
-            specs: read_specs(cluster, &namespace).await?,
+            applied: apply(&objects, &manifests),
+            unvalidated: None,
+            deletions,
             namespace,
             manifests,
             snapshot: collected.snapshot,
@@ -127,10 +140,31 @@ impl Compared {
         criteria: &Criteria,
         container: Option<&str>,
     ) -> Vec<SetDiff> {
+        let mut objects = self.manifests.raw.clone();
+        let results = self.applied.iter();
+        objects.extend(results.map(|(key, one)| (key.clone(), one.after.clone())));
+        let mut results = archive::manifests_of(objects, self.manifests.sources.clone());
+
+        let mut applied = self.applied.clone();
+        let mut specs = BTreeMap::new();
+        for ((kind, name), one) in &mut applied {
+            // Only what a report has can be compared with it.
+            if self.is_report {
+                one.after = wire::scrub_any(one.after.take());
+            }
+            if kind == "StatefulSet" {
+                let [before, after] = [&one.before, &one.after].map(|set| set["spec"].clone());
+                specs.insert((self.namespace.clone(), name.clone()), SetSpec(before));
+                results.specs.insert(name.clone(), SetSpec(after));
+            }
+        }
+
         let input = &Input {
-            manifests: &self.manifests,
+            manifests: &results,
+            written: &self.manifests,
+            applied: &applied,
             snapshot: &self.snapshot,
-            specs: &self.specs,
+            specs: &specs,
             is_report: self.is_report,
             source: &source.flags(),
             criteria,
@@ -141,13 +175,20 @@ impl Compared {
     }
 }
 
+fn apply(existing: &RawObjects, manifests: &Manifests) -> BTreeMap<(String, String), Applied> {
+    let results = existing.iter().filter_map(|(key, object)| {
+        Some((key.clone(), Applied::new(object, manifests.raw.get(key)?)))
+    });
+    results.collect()
+}
+
 fn read_file(
     path: &str,
     documents: Documents,
     criteria: &Criteria,
     context: &Context,
 ) -> Result<Compared, Failure> {
-    let mut contents = archive::read_with_specs(path, std::io::stdin().lock(), (context.now)())?;
+    let mut contents = archive::read_with_objects(path, std::io::stdin().lock(), (context.now)())?;
     for problem in &contents.problems {
         context.ui.warn(problem);
     }
@@ -155,14 +196,8 @@ fn read_file(
     let only = sets
         .map(|set| set.meta.namespace.as_str())
         .all_equal_value();
-    let (namespace, mut manifests) =
-        decode_manifests(context, documents, only.unwrap_or("default"))?;
-    if contents.is_own {
-        for spec in manifests.specs.values_mut() {
-            let set = serde_json::json!({"spec": spec.0});
-            spec.0 = wire::scrub::<wire::StatefulSet>(set)["spec"].take();
-        }
-    }
+    let (namespace, manifests) = decode_manifests(context, documents, only.unwrap_or("default"))?;
+    let objects = contents.objects.remove(&namespace).unwrap_or_default();
 
     let snapshot = &mut contents.snapshot;
     snapshot
@@ -180,13 +215,16 @@ fn read_file(
     }
     group_by_objects(snapshot);
     group_by_links(snapshot, criteria);
+    let deletions = Deletions::of(&manifests, snapshot);
     let others = select(snapshot, &manifests)?;
     contents.record_gaps();
     Ok(Compared {
+        applied: apply(&objects, &manifests),
+        unvalidated: Some("--from has no API server".to_owned()),
+        deletions,
         namespace,
         manifests,
         snapshot: contents.snapshot,
-        specs: contents.specs,
         is_report: contents.is_own,
         others,
     })
@@ -194,9 +232,7 @@ fn read_file(
 
 /// Keeps the databases that the manifests concern, and returns the names of the other StatefulSets.
 fn select(snapshot: &mut Snapshot, manifests: &Manifests) -> Result<Vec<String>, Failure> {
-    let sets = snapshot.workloads.iter();
-    let concerned = sets.filter(|set| diff::concerns(manifests, snapshot, set));
-    let concerned: Vec<_> = concerned.map(|set| set.meta.name.clone()).collect();
+    let concerned = diff::concerned(manifests, snapshot);
     let others = snapshot.select(|set| concerned.contains(&set.meta.name));
     snapshot.skip_oversized();
     if let Some(skipped) = snapshot.skipped.first() {
@@ -205,9 +241,18 @@ fn select(snapshot: &mut Snapshot, manifests: &Manifests) -> Result<Vec<String>,
     Ok(others.into_iter().map(|set| set.meta.name).collect())
 }
 
-fn print(diffs: &[SetDiff], output: Option<Format>, context: &Context) -> Result<(), Failure> {
+fn print(
+    compared: &Compared,
+    diffs: &[SetDiff],
+    output: Option<Format>,
+    context: &Context,
+) -> Result<(), Failure> {
     let text = if let Some(format) = output {
-        let list = DiffList::new(diffs);
+        let list = DiffList::new(
+            diffs,
+            &compared.manifests.sources.files,
+            &compared.deletions,
+        );
         let document = match format {
             Format::Json | Format::Wide => json::document(&list, context.ui.flags()),
             Format::Yaml => json::yaml_document(&list, context.ui.flags()),
@@ -232,8 +277,8 @@ fn explain_gaps(compared: &Compared, diffs: &[SetDiff], context: &Context) {
     for gap in read.filter_map(|one| snapshot.gap(*one)) {
         context.ui.warn(&gap.to_string());
     }
+    describe_input(compared, context);
     if diffs.iter().any(|diff| diff.exists) {
-        context.ui.status(NOT_COMPARED);
         return;
     }
     let message =
@@ -245,5 +290,41 @@ fn explain_gaps(compared: &Compared, diffs: &[SetDiff], context: &Context) {
         context
             .ui
             .warn(&text!("{}, which has {}: {hint}", message, few(others)));
+    }
+}
+
+/// Names the files, and what was done with their objects.
+fn describe_input(compared: &Compared, context: &Context) {
+    let (ui, sources) = (&context.ui, &compared.manifests.sources);
+    let mut read = format!(
+        "read {} from {}",
+        count(sources.objects, "object"),
+        few(&sources.files)
+    );
+    if !sources.left_out.is_empty() {
+        let kinds = sources.left_out.iter();
+        let mut kinds = kinds.map(|(kind, number)| format!("{kind} ({number})"));
+        read = format!("{read}; not compared: {}", kinds.join(", "));
+    }
+    ui.status(&read);
+    if let Some(why) = &compared.unvalidated {
+        ui.status(&format!(
+            "no dry run has shown what else is rejected: {why}"
+        ));
+    }
+
+    let deletions = &compared.deletions;
+    let missing = &deletions.not_in_manifests;
+    if deletions.checked {
+        ui.status("deletions were checked: the manifests count as a whole Helm release");
+    } else if missing.is_empty() {
+        ui.status("deletions were not checked: the manifests may be a part of a release");
+    } else {
+        let message = format!(
+            "deletions were not checked: if the manifests are the whole release, Helm DELETES {}; \
+             --whole-release shows what follows from that",
+            few(missing)
+        );
+        ui.warn(&message);
     }
 }

@@ -2,7 +2,7 @@
 
 use super::diff::Compared;
 use super::restart;
-use crate::analyze::diff;
+use crate::analyze::diff::SetDiff;
 use crate::archive::Documents;
 use crate::cluster::Scope;
 use crate::collect::{Probing, ReadRequest, read_specs, read_statefulsets};
@@ -34,6 +34,8 @@ pub(crate) async fn run(
     }
     let (namespace, manifests) =
         decode_manifests(context, documents, runner.cluster.default_namespace())?;
+    let read = few(&manifests.sources.files);
+    context.ui.status(&format!("read {read}"));
     let job = Job {
         runner,
         files,
@@ -166,21 +168,8 @@ impl Job<'_> {
 
     /// Says whether the upgrade may follow. A switchover may have added a problem.
     async fn judge_upgrade(&self) -> Result<(), Failure> {
-        let Runner {
-            context, cluster, ..
-        } = self.runner;
-        let queries = &self.runner.settings.queries;
-        let request = &ReadRequest {
-            probe: Probing::Within(queries.timeout_for_change()),
-            ..queries.request(Scope::One(self.namespace.clone()), None)
-        };
-        let (namespace, manifests) = (self.namespace.clone(), self.manifests.clone());
-        let compared = Compared::read(cluster, request, namespace, manifests, context).await?;
-        let mut diffs = compared.diffs(
-            self.files,
-            &queries.criteria(),
-            queries.container.as_deref(),
-        );
+        let context = self.runner.context;
+        let mut diffs = self.diffs().await?;
         for diff in &mut diffs {
             diff.findings
                 .retain(|one| one.severity == Severity::Critical);
@@ -206,6 +195,25 @@ impl Job<'_> {
                 "the recreation is done, but DO NOT upgrade yet",
             )
         })
+    }
+
+    /// What an upgrade to the manifests would do now.
+    async fn diffs(&self) -> Result<Vec<SetDiff>, Failure> {
+        let Runner {
+            context, cluster, ..
+        } = self.runner;
+        let queries = &self.runner.settings.queries;
+        let request = &ReadRequest {
+            probe: Probing::Within(queries.timeout_for_change()),
+            ..queries.request(Scope::One(self.namespace.clone()), None)
+        };
+        let (namespace, manifests) = (self.namespace.clone(), self.manifests.clone());
+        let compared = Compared::read(cluster, request, namespace, manifests, context).await?;
+        Ok(compared.diffs(
+            self.files,
+            &queries.criteria(),
+            queries.container.as_deref(),
+        ))
     }
 
     async fn needs_recreation(&self, set: &Workload) -> Result<bool, Failure> {
@@ -251,16 +259,9 @@ impl Job<'_> {
         let change = SetChange::Fields(Box::new(decision.change.clone()));
         let recreation = recreate::read(cluster, workload, change).await?;
 
-        let upgrade = &diff::Input {
-            manifests: self.manifests,
-            snapshot,
-            specs,
-            is_report: false,
-            source: "",
-            criteria: &settings.queries.criteria(),
-        };
+        let upgrade = &self.diffs().await?;
         let (id, now) = self.runner.stamp();
-        Ok(decision.into_plan(situation, &recreation, upgrade, id, now))
+        Ok(decision.into_plan(situation, &recreation, (new, upgrade), id, now))
     }
 
     /// Reads the new StatefulSet, and fails unless it has the fields of the manifests and its pods

@@ -98,6 +98,11 @@ const EXEMPTIONS: &[Exemption] = &[
         because: "Helm installs a chart without values for labels and security contexts",
     },
     Exemption {
+        tests: "applied-*",
+        from: &[Condition::Restricted, Condition::Quota, Condition::Labels],
+        because: "it applies many manifests as they are",
+    },
+    Exemption {
         tests: "tutorial",
         from: &[Condition::Restricted, Condition::Labels],
         because: "the reader applies the manifests as they are",
@@ -123,8 +128,8 @@ const EXEMPTIONS: &[Exemption] = &[
         because: "each member has two PVCs",
     },
     Exemption {
-        tests: "cassandra citus* db-repmgr etcd* ga ga-* gr-* kafka minio mongo-* mq nats \
-                opensearch patroni rethink undrainable vault yb zk",
+        tests: "cassandra citus* db-repmgr etcd* ga ga-* gr-* kafka lost-kafka-* minio \
+                mongo-* mq nats opensearch patroni rethink undrainable vault yb zk",
         from: &[Condition::Quota],
         because: "the quota is sized for a primary with two replicas",
     },
@@ -139,7 +144,7 @@ const EXEMPTIONS: &[Exemption] = &[
         because: "`kubectl run` starts its client without a security context",
     },
     Exemption {
-        tests: "kafka opensearch zk",
+        tests: "kafka lost-kafka-* lost-zk opensearch zk",
         from: &[Condition::Restricted],
         because: "its image is made for user 1000, and `drop_privileges` sets 999",
     },

@@ -36,6 +36,14 @@ pub(super) fn find(
     }
 
     let unresponsive = situation.unresponsive();
+    if let Some(source) = &situation.topology.upstream
+        && unresponsive.is_empty()
+    {
+        let reason = format!("the primary is outside of this database: {source}");
+        return Err(Rule::Unsupported
+            .permanent(reason)
+            .requirement("a failover must be able to fence the old primary"));
+    }
     if unresponsive.is_empty() {
         return Err(Rule::NoPrimary
             .permanent("all members respond, and none is the primary")

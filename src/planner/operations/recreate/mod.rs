@@ -11,7 +11,7 @@ use jiff::Timestamp;
 
 pub use self::upgrade::NO_ROLLBACK;
 use super::restart::Restart;
-use crate::analyze::diff::{self, needs_new_labels};
+use crate::analyze::diff::{SetDiff, needs_new_labels};
 use crate::model::{
     Accepted, ClaimPolicy, ClaimTemplate, Labels, Manifests, Objection, Overrides, Resource, Rule,
     Selector, SetSpec, Workload, label_changes, renamed_templates,
@@ -130,15 +130,13 @@ impl Decision {
         self,
         situation: &Situation<'_>,
         recreation: &Recreation,
-        upgrade: &diff::Input<'_>,
+        (new, upgrade): (&Workload, &[SetDiff]),
         id: RunId,
         now: Timestamp,
     ) -> Plan {
         let old = situation.workload;
         let mut notes = self.notes;
-        if let Some((new, _)) = upgrade.manifests.set(&old.meta.name) {
-            notes.push(upgrade::rollback_note(situation.snapshot, old, new));
-        }
+        notes.push(upgrade::rollback_note(situation.snapshot, old, new));
         notes.extend(upgrade::remaining_dangers(
             upgrade,
             old,

@@ -1,6 +1,6 @@
 //! The notes on the upgrade that follows a recreation.
 
-use crate::analyze::diff::{self, Kind, Prediction};
+use crate::analyze::diff::{self, Kind, Prediction, SetDiff};
 use crate::model::{Severity, Snapshot, Workload};
 use crate::phrase::{Text, few, text};
 
@@ -22,12 +22,7 @@ pub(super) fn rollback_note(snapshot: &Snapshot, old: &Workload, new: &Workload)
 }
 
 /// What the rejected update has kept from happening so far.
-pub(super) fn remaining_dangers(
-    input: &diff::Input<'_>,
-    set: &Workload,
-    is_renaming: bool,
-) -> Vec<Text> {
-    let diffs = diff::diff(input);
+pub(super) fn remaining_dangers(diffs: &[SetDiff], set: &Workload, is_renaming: bool) -> Vec<Text> {
     let remains = |finding: &&Prediction| {
         let kinds = [Kind::CannotOpenData, Kind::MembersRemoved, Kind::PvcDeleted];
         finding.severity == Severity::Critical

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::*;
+use super::super::*;
 use crate::analyze::{Analysis, DEFAULT_MAX_LAG_BYTES, group_by_links, group_by_objects};
 use crate::model::Objection;
 
@@ -54,8 +54,13 @@ fn first_commands(set: &Workload) -> Vec<Request> {
 fn fault(proposals: &Proposals<'_>, objection: &Objection, has_advice: bool) -> Option<String> {
     let fix = proposals.checked(objection.fix.as_ref()?, &[&objection.reason]);
     let shown = fix.without_flags();
-    let is_prose =
-        |name: &&str| shown.contains(&format!("`{name}`")) && !shown.contains("(refused");
+    // A name alone may stand for a command that is refused, or is for a later time.
+    let is_prose = |name: &&str| {
+        let is_later = [format!("until `{name}`"), format!("`{name}` again")];
+        shown.contains(&format!("`{name}`"))
+            && !shown.contains("(refused")
+            && !is_later.iter().any(|words| shown.contains(words))
+    };
     if CHANGES.iter().any(is_prose) {
         return Some(format!("a command in prose: {shown}"));
     }

@@ -1,3 +1,5 @@
+mod recorded;
+
 use super::*;
 use crate::analyze::DEFAULT_MAX_LAG_BYTES;
 use crate::analyze::tests::build::{self, TestCluster, ago, labels, mk_claim, mk_event, mk_volume};
