@@ -6,7 +6,7 @@ use super::promotion::{
 };
 use super::removal::{check_no_cascade, replicating_check};
 use super::topology::{ProbedPod, ProbedPods, is_cluster, read_pods};
-use super::{cluster_replacement, only_sentinel, operations};
+use super::{cluster_replacement, only_sentinel, operations, sentinel_set};
 use crate::engine_api::removal::no_resync;
 use crate::engine_api::{
     Addition, AdditionRequest, HelperTask, MemberServer, OldVolume, ProbeAnswers, Rebuild,
@@ -19,6 +19,9 @@ use crate::plan::{Check, Effect, RouteIs, Step, Undo, When};
 /// others as its replicas.
 pub(super) fn rebuild(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Rebuild {
     let probed_pods = read_pods(answers.pods, answers.outputs);
+    if sentinel_set::is_one(request.workload) {
+        return sentinel_set::rebuild(&probed_pods, request.name);
+    }
     if is_cluster(&probed_pods) {
         return cluster_replacement::rebuild(&probed_pods, request);
     }

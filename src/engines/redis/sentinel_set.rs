@@ -12,8 +12,8 @@ use super::sentinel::{Address, MonitoredMaster};
 use super::topology::{ProbedPod, ProbedPods, read_pods, sentinel_summary, sentinel_votes};
 use crate::engine_api::condition::Condition;
 use crate::engine_api::removal::passes_if;
-use crate::engine_api::{Maintenance, ProbeAnswers, Removal, RemovalRequest, StopRequest};
-use crate::model::{Known, Member, Role, Topology, Verdict, Workload};
+use crate::engine_api::{Maintenance, ProbeAnswers, Rebuild, Removal, RemovalRequest, StopRequest};
+use crate::model::{Known, Member, PodName, Role, Rule, Topology, Verdict, Workload};
 use crate::plan::{Effect, Process, Step, Undo, When};
 
 pub(super) fn is_one(workload: &Workload) -> bool {
@@ -51,6 +51,30 @@ pub(super) fn maintenance(probed_pods: &ProbedPods<'_>, stop: &StopRequest<'_>) 
     Maintenance {
         clean_up: others.flat_map(|other| forget(other, &[])).collect(),
         ..Maintenance::default()
+    }
+}
+
+/// A sentinel has no data. Its pod tells it what to monitor, and the others then correct the master.
+pub(super) fn rebuild(probed_pods: &ProbedPods<'_>, member: &PodName) -> Rebuild {
+    let others = || probed_pods.except(member.as_str());
+    let Some(view) = others().find_map(|other| views(other).ok()?.first()) else {
+        let reason = "no other sentinel knows the master";
+        let objection = Rule::Resync.transient(reason);
+        return Rebuild::refused(objection.fix("bring another sentinel back first"));
+    };
+    let name = view.name.clone();
+    let description = format!("{member} reaches the master of {name}");
+    // The stop of a member that responds has these steps already.
+    let responds = probed_pods
+        .named(member.as_str())
+        .is_some_and(|own| views(own).is_ok());
+    let resets = others()
+        .filter(|_| !responds)
+        .flat_map(|other| forget(other, &[]));
+    Rebuild {
+        after: resets.collect(),
+        resynced_when: Some(Peers::ReachesMaster { name }.of(member.as_str(), description)),
+        ..Rebuild::default()
     }
 }
 
