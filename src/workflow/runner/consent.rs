@@ -7,7 +7,7 @@ use super::Runner;
 use crate::failure::Failure;
 use crate::model::Namespace;
 use crate::phrase;
-use crate::plan::{Confirmation, Consent, Plan, Step};
+use crate::plan::{Confirmation, Consent, Goal, Plan, Step};
 use crate::terminal::Written;
 use crate::view::plan::Detail;
 use crate::view::{Screen, json};
@@ -66,8 +66,17 @@ impl Runner<'_> {
         }
         let mut confirmations = plans.iter().flat_map(|plan| &plan.confirmations);
         if confirmations.any(|confirmation| confirmation.is_about_node_off) {
-            return Err(Failure::refused("no terminal to confirm on")
-                .hint("if the node is certainly powered off, pass --yes --allow node-off"));
+            let may_lose_writes = plans.iter().any(|plan| {
+                matches!(plan.goal, Goal::Promote { failover: true, .. })
+                    && plan.confirmations.iter().any(|one| !one.is_about_node_off)
+            });
+            let hint = if may_lose_writes {
+                "if the node is certainly powered off, and you accept the loss, pass --yes --allow \
+                 node-off --accept-loss any"
+            } else {
+                "if the node is certainly powered off, pass --yes --allow node-off"
+            };
+            return Err(Failure::refused("no terminal to confirm on").hint(hint));
         }
         Ok(())
     }
