@@ -47,6 +47,7 @@ rows! {
     postgres_loses_its_primary_on_a_network_volume: POSTGRES, NETWORK, [0], Stays;
     postgres_loses_both_standbys_on_local_volumes: POSTGRES, LOCAL, [1, 2], Stays;
     mariadb_loses_its_primary_on_a_local_volume: MARIADB, LOCAL, [0], Stays;
+    mariadb_loses_the_only_member_with_its_account: MARIADB_PAIR, LOCAL, [0], Stays;
     mysql_loses_its_primary_on_a_network_volume: MYSQL, NETWORK, [0], Stays;
     galera_loses_its_first_member_on_a_local_volume: GALERA, LOCAL, [0], Stays;
     patroni_loses_its_leader_on_a_local_volume: PATRONI, LOCAL, [0], Stays;
@@ -308,6 +309,18 @@ const MARIADB: Workload = Workload {
     read: mysql!("127.0.0.1", "SELECT n FROM shop.written"),
     copies: 3,
     ..FILES
+};
+
+/// Like the official image, it creates the account for replication only on the first primary.
+const MARIADB_PAIR: Workload = Workload {
+    manifest: || {
+        let statement = "mysql -u root <<SQL\n    CREATE USER";
+        let on_first = format!("[ $HOSTNAME != maria-0 ] || {statement}");
+        edited(&workload("mariadb"), &[(statement, &on_first)])
+    },
+    members: 2,
+    copies: 2,
+    ..MARIADB
 };
 
 const MYSQL: Workload = Workload {
@@ -590,6 +603,63 @@ const FILES: Workload = Workload {
     prepare: |_| (),
     by_hand: None,
 };
+
+/// Sentinels in a StatefulSet of their own, for a master that stays away from the node that fails.
+const SENTINELS_APART: Workload = Workload {
+    manifest: || {
+        let pinned = "\n      nodeSelector: {kubernetes.io/hostname: node-2}\n      termination";
+        let master = [
+            ("replicas: 3", "replicas: 1"),
+            ("\n      termination", pinned),
+        ];
+        let sentinels = [
+            ("kind: Deployment", "kind: StatefulSet"),
+            (
+                "  replicas: 3\n",
+                "  replicas: 3\n  serviceName: sentinel\n",
+            ),
+            (
+                "        env:",
+                "        volumeMounts: [{name: data, mountPath: /data}]\n        env:",
+            ),
+        ];
+        let plain = (FILES.manifest)();
+        let (_, claims) = plain
+            .split_once("  volumeClaimTemplates:")
+            .expect("a volume");
+        format!(
+            "{}---\n{}  volumeClaimTemplates:{claims}",
+            edited(&workload("redis"), &master),
+            edited(&workload("redis-sentinels-apart"), &sentinels)
+        )
+    },
+    set: "sentinel",
+    setup: &[
+        "sh",
+        "-c",
+        "redis-cli -p 26380 INFO sentinel | grep 'status=ok.*sentinels=3' &&
+          redis-cli -p 26380 SENTINEL CKQUORUM main | grep 'OK 3 usable'",
+    ],
+    ..FILES
+};
+
+#[test]
+fn sentinels_of_their_own_lose_one_of_three_on_a_local_volume() {
+    let (workload, namespace) = (SENTINELS_APART, Namespace::new("lost-sentinel"));
+    let nodes = ["node-1", "node-2", "node-3"].map(Node::new);
+    workload.install(&namespace, LOCAL, &nodes, &[1]);
+
+    let [node, ..] = &nodes;
+    let _in_service = node.in_service_at_end();
+    let _dead = node.kill();
+    node.until_down();
+    node.backdate_heartbeat();
+    let typed = namespace.outlast_node(workload.set);
+    workload.until_success(&namespace, workload.setup);
+    proves(format!(
+        "three sentinels, and no former one, after {typed:#?}"
+    ));
+}
 
 fn loses_a_node(workload: &Workload, class: &str, lost: &[u32], object: NodeObject) {
     let namespace = Namespace::new(&format!("lost-{}", workload.set));

@@ -390,7 +390,7 @@
   texts: [access denied for user, authentication requires secure connection, authentication failed, unable to auth]
   cause: cannot log in to {its} primary
   options:
-    - make the account for replication and the settings of the replica agree, then start replication; it needs no re-clone
+    - create the account for replication on the primary, or make it agree with the settings of the replica; then start replication
 - codes: [replica-disconnected]
   engines: [mysql, mariadb]
   texts: [error 1236, error 13114]

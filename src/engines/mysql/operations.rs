@@ -71,6 +71,8 @@ operations! {
         => |args| script(include_str!("promotion/save-credentials.sh"), args);
     READ_SAVED_CREDENTIALS = "mysql.read-saved-credentials" ()
         => |args| script(include_str!("promotion/read-saved-credentials.sh"), args);
+    CREATE_ACCOUNT = "mysql.create-account" ()
+        => |args| script(include_str!("promotion/create-account.sh"), args);
     DELETE_SAVED_CREDENTIALS = "mysql.delete-saved-credentials" ()
         => |args| script(include_str!("promotion/delete-saved-credentials.sh"), args);
     DESCRIBE = "mysql.describe" () => |args| script(include_str!("promotion/describe.sh"), args);
@@ -216,6 +218,8 @@ pub(super) const PIPES: &[(Definition, Definition)] = &[
     (FENCE, CATCH_UP),
     (LIST_LOGS, INSPECT_OLD_DATA),
     (READ_SAVED_CREDENTIALS, DEMOTE),
+    (READ_SAVED_CREDENTIALS, CREATE_ACCOUNT),
+    (CREDENTIALS, CREATE_ACCOUNT),
 ];
 
 pub(super) const CLEANUPS: &[Definition] = &[SET_VARIABLES];

@@ -1,6 +1,7 @@
 //! A member on new volumes: a helper pod makes a physical copy of the primary, and then the member
 //! replicates from there.
 
+use super::channel::Channel;
 use super::operations;
 use super::probed_pod::ProbedPods;
 use super::promotion::{PromotionCheck, steps};
@@ -277,6 +278,9 @@ fn clone(
             Some(steps::delete_saved_credentials(primary)),
         ),
     };
+    let mut channels = responding().flat_map(|(_, server)| &server.channels);
+    let account = (!channels.any(Channel::is_receiving))
+        .then(|| steps::create_account(credentials.clone(), primary));
     let attach = steps::attach_new_pod(name, request.container, credentials, primary, server);
     let note = replicas().next().is_none().then(|| {
         format!(
@@ -292,7 +296,7 @@ fn clone(
     let markers = alike.map_or(&[][..], |(_, server)| &server.markers);
     let mut rebuild = Rebuild {
         note,
-        before: Vec::from_iter(before),
+        before: before.into_iter().chain(account).collect(),
         clone: Some(copy_task(answers, primary, server, host, markers)),
         after: [attach].into_iter().chain(last).collect(),
         ..Rebuild::default()

@@ -11,7 +11,7 @@ use crate::engines::mysql::{group, operations};
 use crate::model::{ContainerName, Objection, PodName, Rule};
 use crate::phrase::Text;
 use crate::plan::{
-    AppliedWhen, Check, Effect, Operation, Process, Reversal, Step, Summary, Timeout, Undo,
+    AppliedWhen, Check, Effect, Operation, Process, Reversal, Step, Summary, Timeout, Undo, When,
 };
 
 /// Timeout of a command that changes roles.
@@ -431,6 +431,23 @@ pub(in crate::engines::mysql) fn save_credentials(
     };
     let undo = Undo::by(delete_saved_effect(to), AppliedWhen::Idempotent, Vec::new());
     Step::idempotent(effect, undo, COMMAND_TIMEOUT)
+}
+
+/// Gives a primary the account with which its replicas log in.
+pub(in crate::engines::mysql) fn create_account(credentials: Process, on: &MemberServer) -> Step {
+    let effect = Effect::Pipe {
+        from: credentials,
+        into: on.process(operations::CREATE_ACCOUNT.with(&[])),
+        description: format!(
+            "create the account for replication on {}, unless it exists",
+            name(on)
+        ),
+    };
+    let undo = Undo::not_needed("all replicas need that account");
+    Step {
+        when: When::IfPossible,
+        ..Step::idempotent(effect, undo, COMMAND_TIMEOUT)
+    }
 }
 
 /// Deletes the saved replication credentials after the failed primary has rejoined.
