@@ -69,16 +69,9 @@ fn only_a_pooler_that_is_paused_takes_the_route_away() {
         scene
             .shell(&format!("kubectl patch sts db -n shop -p '{patch}'"))
             .expect_exit(0);
-        let restart = [
-            "restart",
-            "db-0",
-            "--allow=downtime",
-            "--dry-run",
-            "-o",
-            "json",
-        ];
+        let restart = ["restart", "db-0", "--allow=downtime", "--dry-run"];
         let plan = scene.run(&restart).expect_exit(0);
-        assert_eq!(plan.contains("earlyRoute"), has_route, "{mode}: {plan:?}");
+        assert_eq!(plan.contains("30 s sooner"), has_route, "{mode}: {plan:?}");
     }
 }
 

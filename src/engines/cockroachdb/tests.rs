@@ -238,7 +238,10 @@ fn the_status_is_read_from_the_sql_port_and_changes_are_sent_to_the_rpc_port() {
         r#"for word; do case $word in --host=*) echo "${word##*:}" >&2 ;; esac; done; exit 1"#,
     )];
     let ports = |server: &str| {
-        let process = format!(r#"printf '%s\0' cockroach start {server} >"$TEST/cmdline""#);
+        let process = format!(
+            r#": >"$TEST/client.root.crt"
+            printf '%s\0' cockroach start {server} >"$TEST/cmdline""#
+        );
         let port = |argv| {
             crate::engines::tests::programs::probe_output(
                 argv,
@@ -249,6 +252,8 @@ fn the_status_is_read_from_the_sql_port_and_changes_are_sent_to_the_rpc_port() {
         };
         [port(&commands[0]), port(&commands[1])]
     };
+    assert_eq!(ports("")[0], "the container has no client.root.crt");
+    let ports = |server: &str| ports(&format!("--certs-dir=$TEST {server}"));
     assert_eq!(ports("--listen-addr=localhost"), ["26257", "26257"]);
     assert_eq!(ports("--http-port=8080 --port=26300"), ["26300", "26300"]);
     assert_eq!(

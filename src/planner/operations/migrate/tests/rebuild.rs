@@ -104,7 +104,7 @@ fn an_engine_that_may_not_resync_an_empty_member_is_refused() {
         ("mysql", "starts a new, writable database"),
         ("mariadb", "starts a new, writable database"),
         ("cassandra", "still has its node"),
-        ("elasticsearch", "starts a new cluster"),
+        ("elasticsearch", "may start a new cluster"),
         ("generic", "it is unknown whether"),
     ] {
         let refused =
