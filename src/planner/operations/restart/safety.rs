@@ -105,16 +105,17 @@ pub(super) fn check_members(
         } else {
             kind
         };
-        let hint = match rollout::stuck_hint(situation, restart, row) {
-            Some(hint) if is_broken => hint,
-            _ if rejected_login::is_rejected(situation, &row.pod) => text!(
+        let stuck = is_broken.then(|| rollout::stuck_hint(situation, restart, row));
+        let hint = match stuck.flatten() {
+            Some(hint) => hint,
+            None if rejected_login::is_rejected(situation, &row.pod) => text!(
                 "if its pod has an old password, restart it alone: {}",
                 kubectl(
                     "stateful restart {} --allow unknown-role,downtime -n {}",
                     &[&row.pod, situation.namespace()]
                 )
             ),
-            Some(_) | None => text!("wait, or find the cause with {}", status),
+            None => text!("wait, or find the cause with {}", status),
         };
         Some(Rule::MemberDown.objection(kind, why).fix(hint))
     };
