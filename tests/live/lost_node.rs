@@ -49,6 +49,7 @@ rows! {
     mariadb_loses_its_primary_on_a_local_volume: MARIADB, LOCAL, [0], Stays;
     mariadb_loses_the_only_member_with_its_account: MARIADB_PAIR, LOCAL, [0], Stays;
     mysql_loses_its_primary_on_a_network_volume: MYSQL, NETWORK, [0], Stays;
+    mysql_loses_the_only_member_with_its_account: MYSQL_PAIR, LOCAL, [0], Stays;
     galera_loses_its_first_member_on_a_local_volume: GALERA, LOCAL, [0], Stays;
     patroni_loses_its_leader_on_a_local_volume: PATRONI, LOCAL, [0], Stays;
     etcd_loses_one_of_three_on_a_local_volume: ETCD, LOCAL, [0], Stays;
@@ -311,13 +312,22 @@ const MARIADB: Workload = Workload {
     ..FILES
 };
 
-/// Like the official image, it creates the account for replication only on the first primary.
+/// Creates the account for replication only on the first primary, and without the binary log.
+fn with_account_on_first(name: &str) -> String {
+    let statement = "mysql -u root <<SQL\n    CREATE USER";
+    let on_first = format!("[ ${{HOSTNAME##*-}} != 0 ] || {statement}");
+    edited(&workload(name), &[(statement, &on_first)])
+}
+
+const MYSQL_PAIR: Workload = Workload {
+    manifest: || with_account_on_first("mysql"),
+    members: 2,
+    copies: 2,
+    ..MYSQL
+};
+
 const MARIADB_PAIR: Workload = Workload {
-    manifest: || {
-        let statement = "mysql -u root <<SQL\n    CREATE USER";
-        let on_first = format!("[ $HOSTNAME != maria-0 ] || {statement}");
-        edited(&workload("mariadb"), &[(statement, &on_first)])
-    },
+    manifest: || with_account_on_first("mariadb"),
     members: 2,
     copies: 2,
     ..MARIADB
