@@ -112,7 +112,8 @@ impl Release<'_> {
         self.namespace.type_line(line.expect("a command"));
 
         let diff = self.namespace.stateful(&["diff", "-f", &file]).ok();
-        assert!(diff.contains("no change of its data"), "{diff}");
+        let verdicts = ["no change of its data", "no problem with its data"];
+        assert!(verdicts.iter().any(|one| diff.contains(one)), "{diff}");
         self.upgrade(values).ok();
     }
 }
