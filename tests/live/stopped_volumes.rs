@@ -84,6 +84,10 @@ fn the_pvc_of_a_deployment_leaves_its_node_by_the_printed_commands() {
     let old = namespace.volume_of("board");
     let node = Node::new(&node_of_volume(&old));
 
+    let not_found = namespace.stateful(&["status", "board"]).stderr;
+    let preview = namespace.type_line(&command_with(&not_found, "migrate pvc/board"));
+    assert!(preview.contains("must be stopped first"), "{preview}");
+
     let refusal = namespace.stateful(&["migrate", "pvc/board", "--yes"]);
     assert_eq!(refusal.code, 4, "{}", refusal.combined());
     let line = command_with(&refusal.stderr, "migrate pvc/board");
@@ -115,7 +119,25 @@ fn the_pvc_of_a_deployment_leaves_its_node_by_the_printed_commands() {
 
     let screen = namespace.stateful(&["status"]).combined();
     assert!(screen.contains(&old), "{screen}");
-    namespace.type_line(&command_with(&screen, "cleanup"));
+    let cleanup = command_with(&screen, "cleanup");
+
+    namespace.start(&plain_set("other", 1, ""), "other", 1);
+    let tight = "create quota tight --hard persistentvolumeclaims=3";
+    namespace
+        .kubectl(&tight.split(' ').collect::<Vec<_>>())
+        .ok();
+    namespace.until_field("resourcequota/tight", "{.status.used.*}", "3");
+    let another_move = [
+        "migrate",
+        "other-0",
+        "--allow=downtime,unknown-role",
+        "--dry-run=server",
+    ];
+    let refusal = namespace.stateful(&another_move).stderr;
+    assert_eq!(command_with(&refusal, "cleanup"), cleanup);
+    namespace.type_line(&cleanup);
+    namespace.until_field("resourcequota/tight", "{.status.used.*}", "2");
+    namespace.stateful(&another_move).ok();
     assert_ne!(run("kubectl", &["get", "pv", &old]).code, 0);
     assert_eq!(in_board(&namespace, sum), kept);
     proves("`status` lists the old volume, and its command deletes it");

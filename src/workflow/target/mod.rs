@@ -292,9 +292,10 @@ pub(crate) async fn look_in_deployments(mut missing: Failure, context: &Context)
         Snapshot::default()
     });
     let databases = deployed_databases(&snapshot);
-    let database = databases.iter().find(|database| database.is_called(&word));
+    let mut databases = databases.iter();
+    let answer = databases.find_map(|one| one.is_called(&word).then(|| one.answer()));
     let mut deployments = snapshot.deployments.iter().flatten();
-    let hint = database.map(|database| database.answer()).or_else(|| {
+    let hint = answer.or_else(|| {
         let deployment = deployments.find(|one| *one.meta.name == *word)?;
         let (_, claim) = deployment.claims.first()?;
         Some(text!(
