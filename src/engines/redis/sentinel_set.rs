@@ -54,7 +54,7 @@ pub(super) fn maintenance(probed_pods: &ProbedPods<'_>, stop: &StopRequest<'_>) 
     }
 }
 
-/// A sentinel has no data. Its pod tells it what to monitor, and the others then correct the master.
+/// A sentinel has no data. Its pod tells it what to monitor, and the others correct the master.
 pub(super) fn rebuild(probed_pods: &ProbedPods<'_>, member: &PodName) -> Rebuild {
     let others = || probed_pods.except(member.as_str());
     let Some(view) = others().find_map(|other| views(other).ok()?.first()) else {
