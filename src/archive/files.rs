@@ -78,11 +78,7 @@ impl<F: FnMut(&str, Origin, &mut dyn BufRead) -> Result<(), ArchiveError>> Files
 
     fn of_directory(&mut self, directory: &Path) -> Result<(), ArchiveError> {
         let name = directory.display().to_string();
-        let entries = std::fs::read_dir(directory)
-            .and_then(|all| all.map(|entry| Ok(entry?.path())).collect());
-        let mut entries: Vec<PathBuf> = entries.map_err(ArchiveError::unreadable(&name))?;
-        entries.sort();
-        for entry in entries {
+        for entry in sorted_entries(directory)? {
             self.count(&name)?;
             // A link to a directory may be a loop.
             if entry.is_dir() && !entry.is_symlink() {
@@ -225,6 +221,15 @@ fn peek(mut input: impl Read) -> io::Result<(Vec<u8>, impl BufRead)> {
         start.clone(),
         BufReader::new(Cursor::new(start).chain(input)),
     ))
+}
+
+pub(super) fn sorted_entries(directory: &Path) -> Result<Vec<PathBuf>, ArchiveError> {
+    let name = directory.display().to_string();
+    let entries =
+        std::fs::read_dir(directory).and_then(|all| all.map(|entry| Ok(entry?.path())).collect());
+    let mut entries: Vec<PathBuf> = entries.map_err(ArchiveError::unreadable(&name))?;
+    entries.sort();
+    Ok(entries)
 }
 
 /// Archives from macOS have a file `._NAME` with the attributes of each file.

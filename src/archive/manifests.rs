@@ -4,12 +4,12 @@
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::Read;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use serde_json::Value;
 
 use super::documents::{YamlError, decoded, parse_yaml};
-use super::files::{is_manifest, read_whole};
+use super::files::{is_manifest, read_whole, sorted_entries};
 use super::read::STDIN;
 use super::{ArchiveError, identifiers, validation};
 use crate::model::{Coverage, Manifests, RawObjects, SetSpec, Sources};
@@ -138,12 +138,7 @@ fn split<'a>(path: &'a str, text: &'a str) -> Result<Vec<Document<'a>>, ArchiveE
 
 impl Documents {
     fn read_directory(&mut self, directory: &Path, is_recursive: bool) -> Result<(), ArchiveError> {
-        let name = directory.display().to_string();
-        let entries = std::fs::read_dir(directory)
-            .and_then(|all| all.map(|entry| Ok(entry?.path())).collect());
-        let mut entries: Vec<PathBuf> = entries.map_err(ArchiveError::unreadable(&name))?;
-        entries.sort();
-        for entry in entries {
+        for entry in sorted_entries(directory)? {
             if !entry.is_dir() && is_manifest(&entry) {
                 self.read_path(&entry)?;
             } else if is_recursive && entry.is_dir() && !entry.is_symlink() {
