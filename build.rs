@@ -37,7 +37,7 @@ fn main() -> io::Result<()> {
     println!("cargo::rerun-if-env-changed=CLIPPY_ARGS");
 
     for (architecture, machine) in ARCHITECTURES {
-        let toolchain = toolchain(machine).filter(|_| !is_linted);
+        let toolchain = if is_linted { None } else { toolchain(machine) };
         let program = toolchain.map(|one| build(&one, &package)).transpose()?;
         let file = out.join(format!("mover-{architecture}"));
         match program {

@@ -58,9 +58,13 @@ pub(super) fn run_plugin(user: &mut AuthInfo) -> Result<Option<Timestamp>, Strin
         || user.username.is_some()
         || user.client_certificate.is_some()
         || user.client_certificate_data.is_some();
-    let Some(plugin) = user.exec.take().filter(|_| !has_other) else {
+    // It is taken in either case, or the client would run it.
+    let Some(plugin) = user.exec.take() else {
         return Ok(None);
     };
+    if has_other {
+        return Ok(None);
+    }
     let status = status_of(&plugin).map_err(|error| {
         let why = describe_auth(&error, plugin.command.as_deref().unwrap_or_default());
         match plugin.install_hint.as_deref().map_or_default(str::trim) {

@@ -231,7 +231,7 @@ impl Cluster {
             let is_deferred = self.not_before.get() > Some(Instant::now());
             if is_deferred && deferrals < MAX_DEFERRALS {
                 deferrals += 1;
-            } else if let Some(pause) = pauses.next().filter(|_| !is_deferred) {
+            } else if !is_deferred && let Some(pause) = pauses.next() {
                 tokio::time::sleep(pause).await;
             } else {
                 return Err(error);

@@ -160,7 +160,7 @@ impl<'a> Record<'a> {
                 _ if *is_server_side || others.is_empty() => Fate::Kept,
                 // Only who has created a list or an item manages it as a whole.
                 None if others.iter().any(|(_, fields)| fields.get(".").is_some()) => Fate::Kept,
-                // Whoever changes a field takes it, whether or not Helm's manifest has it.
+                // A manager takes each field that it changes, also one of Helm's manifest.
                 _ => Fate::Unknown,
             },
             Self::Missing => Fate::Unknown,
@@ -227,7 +227,9 @@ impl Applied {
 
     /// A value that the manifest has.
     fn merge(&mut self, path: &[&str], old: &Value, new: &Value, record: &Record<'_>) -> Value {
-        if let Some(rival) = record.rival().filter(|_| record.is_server_side()) {
+        if record.is_server_side()
+            && let Some(rival) = record.rival()
+        {
             let [.., parent, key] = path else {
                 return new.clone();
             };

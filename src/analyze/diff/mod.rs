@@ -364,9 +364,13 @@ impl<'a> Running<'a> {
             return Account::of(findings);
         };
         let has = |kind| findings.iter().any(|one| one.is(kind));
-        let server = engines::template_server(self.engine, self.old)
-            .filter(|_| self.old.has_claims() && !self.engine.is_generic())
-            .filter(|_| !has(Kind::CompatibilityUnknown));
+        let is_image_judged =
+            self.old.has_claims() && !self.engine.is_generic() && !has(Kind::CompatibilityUnknown);
+        let server = if is_image_judged {
+            engines::template_server(self.engine, self.old)
+        } else {
+            None
+        };
         let mut account = changes::of_set(applied, &self.old.into(), server.map(|one| &one.name));
         // That finding names the fields, and the API server does not.
         if has(Kind::ImmutableField) {

@@ -47,17 +47,21 @@ pub(super) fn topology(probed_pods: &ProbedPods<'_>) -> Topology {
 /// A sentinel whose configuration is on no PVC returns with a new ID, and the old one keeps its
 /// vote.
 pub(super) fn maintenance(probed_pods: &ProbedPods<'_>, stop: &StopRequest<'_>) -> Maintenance {
-    let others = probed_pods.except(stop.member.name.as_str());
     Maintenance {
-        clean_up: others.flat_map(|other| forget(other, &[])).collect(),
+        clean_up: forget_former_pod(probed_pods, stop.member.name.as_str()),
         ..Maintenance::default()
     }
 }
 
+fn forget_former_pod(probed_pods: &ProbedPods<'_>, member: &str) -> Vec<Step> {
+    let others = probed_pods.except(member);
+    others.flat_map(|other| forget(other, &[])).collect()
+}
+
 /// A sentinel has no data. Its pod tells it what to monitor, and the others correct the master.
 pub(super) fn rebuild(probed_pods: &ProbedPods<'_>, member: &PodName) -> Rebuild {
-    let others = || probed_pods.except(member.as_str());
-    let Some(view) = others().find_map(|other| views(other).ok()?.first()) else {
+    let mut others = probed_pods.except(member.as_str());
+    let Some(view) = others.find_map(|other| views(other).ok()?.first()) else {
         let reason = "no other sentinel knows the master";
         let objection = Rule::Resync.transient(reason);
         return Rebuild::refused(objection.fix("bring another sentinel back first"));
@@ -68,11 +72,13 @@ pub(super) fn rebuild(probed_pods: &ProbedPods<'_>, member: &PodName) -> Rebuild
     let responds = probed_pods
         .named(member.as_str())
         .is_some_and(|own| views(own).is_ok());
-    let resets = others()
-        .filter(|_| !responds)
-        .flat_map(|other| forget(other, &[]));
+    let after = if responds {
+        Vec::new()
+    } else {
+        forget_former_pod(probed_pods, member.as_str())
+    };
     Rebuild {
-        after: resets.collect(),
+        after,
         resynced_when: Some(Peers::ReachesMaster { name }.of(member.as_str(), description)),
         ..Rebuild::default()
     }

@@ -82,10 +82,13 @@ pub(super) fn plan(
         objections.extend(claims::check_copyable(situation, volume));
         objections.extend(claims::check_class(situation, volume, is_unpinned));
     }
-    let running = volumes
-        .iter()
-        .find_map(|own| only_user(situation, own.claim))
-        .filter(|_| request.is_user_stopped_first);
+    let running = if request.is_user_stopped_first {
+        volumes
+            .iter()
+            .find_map(|own| only_user(situation, own.claim))
+    } else {
+        None
+    };
     // The fix of this one stops a workload, which must not be in vain.
     if running.is_none()
         && objections
