@@ -10,6 +10,7 @@ use std::marker::PhantomData;
 use http::{HeaderValue, Method, Request, header};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::authentication::v1::SelfSubjectReview;
+use k8s_openapi::api::authorization::v1::SelfSubjectAccessReview;
 use k8s_openapi::api::autoscaling::v1::Scale;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{ConfigMap, Event, Pod, Service};
@@ -439,6 +440,13 @@ impl Cluster {
             .await?,
             &action,
         )
+    }
+
+    /// Whether the user may send a request with these `resourceAttributes`.
+    pub(crate) async fn may(&self, attributes: Value) -> Result<bool, ClusterError> {
+        let review = json!({"spec": {"resourceAttributes": attributes}});
+        let review = self.review::<SelfSubjectAccessReview>(review).await?;
+        Ok(review.status.as_ref().is_some_and(|status| status.allowed))
     }
 
     /// The user name, as the API server reports it.

@@ -1,6 +1,5 @@
 //! Asks the API server for the permissions of the user.
 
-use k8s_openapi::api::authorization::v1::SelfSubjectAccessReview;
 use serde_json::json;
 
 use crate::cluster::{Cluster, ClusterError};
@@ -36,8 +35,5 @@ pub(crate) async fn is_allowed(
         "namespace": namespace, "verb": permission.verb, "group": permission.group,
         "resource": permission.resource, "subresource": permission.subresource,
     });
-    let review = cluster
-        .review::<SelfSubjectAccessReview>(json!({"spec": {"resourceAttributes": attributes}}))
-        .await?;
-    Ok(review.status.as_ref().is_some_and(|status| status.allowed))
+    cluster.may(attributes).await
 }

@@ -75,7 +75,7 @@ pub use node::{
     Taint, ZONE_LABEL, relocation_taint_value,
 };
 pub use objection::{Accepted, Measure, Objection, ObjectionKind, Overrides, Verdict};
-pub use obstacle::Obstacle;
+pub use obstacle::{ExecVerb, Obstacle};
 pub use part::{CopyState, Needs, Part, PartCopy, Shortage};
 pub use pause::{WayOut, WritePause, Writes};
 pub use places::{

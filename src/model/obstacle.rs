@@ -14,6 +14,8 @@ use crate::phrase::{Quote, name_or_quote};
 pub enum Obstacle {
     /// The user has no permission to run commands in pods.
     Forbidden,
+    /// The user has only one of the two verbs that this needs, and lacks this one.
+    NoVerb(ExecVerb),
     /// The image lacks a program.
     NoProgram {
         container: ContainerName,
@@ -36,10 +38,21 @@ pub enum Obstacle {
     },
 }
 
+/// The verbs of `pods/exec`. A WebSocket needs `get`, where kubectl can do without one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub enum ExecVerb {
+    Get,
+    Create,
+}
+
 impl fmt::Display for Obstacle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Forbidden => write!(f, "forbidden: get and create pods/exec"),
+            Self::Forbidden | Self::NoVerb(_) => {
+                write!(f, "forbidden: {}", self.permission().unwrap_or_default())
+            }
             Self::NoProgram { container, program } => {
                 write!(f, "container {container} has no {program}")
             }
@@ -71,6 +84,19 @@ impl Obstacle {
 
     /// The exit code of `no_setting` in a probe (`EX_CONFIG`).
     const NO_SETTING_EXIT_CODE: i32 = 78;
+
+    /// The permission that is missing, if that is the obstacle.
+    pub fn permission(&self) -> Option<&'static str> {
+        match self {
+            Self::Forbidden => Some("get and create pods/exec"),
+            Self::NoVerb(ExecVerb::Get) => Some("get pods/exec"),
+            Self::NoVerb(ExecVerb::Create) => Some("create pods/exec"),
+            Self::NoProgram { .. }
+            | Self::NoCredentials(_)
+            | Self::NoSetting { .. }
+            | Self::NoMemory { .. } => None,
+        }
+    }
 
     /// The variable to set, if the default user of the image does not exist in the data.
     pub fn missing_user_variable(&self) -> Option<&str> {
@@ -130,7 +156,7 @@ impl Obstacle {
                 }
             }
             Self::NoSetting { setting, .. } => *setting = name_or_quote(setting.as_str()),
-            Self::Forbidden | Self::NoCredentials(_) | Self::NoMemory { .. } => {}
+            Self::Forbidden | Self::NoVerb(_) | Self::NoCredentials(_) | Self::NoMemory { .. } => {}
         }
         self
     }

@@ -103,7 +103,7 @@ impl DataPlace {
             PlaceKind::EphemeralVolume => "ephemeral volume",
             PlaceKind::HostPath | PlaceKind::PinnedHostPath => "hostPath",
             PlaceKind::ImageVolume => "image volume",
-            PlaceKind::Container => "container",
+            PlaceKind::Container => "files in container",
             PlaceKind::MemoryTable => "MEMORY table",
             PlaceKind::Unsaved => "unsaved",
         };

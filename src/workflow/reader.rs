@@ -10,7 +10,7 @@ use crate::collect::{
 };
 use crate::engine_api::Places;
 use crate::failure::{Failure, FailureKind};
-use crate::model::{Command, Namespace, Obstacle, Snapshot, Workload, WorkloadName};
+use crate::model::{Command, Namespace, Snapshot, Workload, WorkloadName};
 use crate::phrase::{list, text};
 use crate::plan::{RequiredReads, RollingRestart, WorkloadRef};
 use crate::planner::Situation;
@@ -127,14 +127,10 @@ impl<'a> Reader<'a> {
             return Err(Failure::refused(skipped.to_string()));
         }
 
-        if collected
-            .snapshot
-            .probes
-            .iter()
-            .any(|probe| probe.obstacle == Some(Obstacle::Forbidden))
-        {
+        let mut probes = collected.snapshot.probes.iter();
+        if let Some(permission) = probes.find_map(|probe| probe.obstacle.as_ref()?.permission()) {
             let message =
-                "missing permission to get and create pods/exec, so the members cannot be queried";
+                format!("missing permission to {permission}, so the members cannot be queried");
             return Err(Failure::unchanged(FailureKind::Unreachable, message).hint(RBAC_HINT));
         }
         Ok(collected)

@@ -195,7 +195,7 @@ fn without_a_shell_the_kubelet_measures_and_without_both_nothing_is_promised() {
     set_files(&scene, "");
     scene.forbid("get nodes/proxy");
     for command in ["restart app", "drain node-1"] {
-        let unchecked = "deleted without a check: emptyDir extra of app-0 and container main";
+        let unchecked = "deleted without a check: emptyDir extra of app-0 and files in container";
         dry_run(&scene, command, 0, unchecked);
     }
 }

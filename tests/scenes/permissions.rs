@@ -519,18 +519,29 @@ fn status_without_permission_to_list_statefulsets() {
 }
 
 #[test]
+fn a_denied_exec_names_the_verbs_that_are_missing() {
+    let scene = postgres();
+    for (verb, missing) in [("get", "get"), ("create", "get and create")] {
+        scene.forbid(&format!("{verb} pods/exec"));
+        let output = scene.run(&["restart", "db", "--dry-run"]).expect_exit(7);
+        let message = format!("missing permission to {missing} pods/exec");
+        assert!(output.contains(&message), "{output:?}");
+    }
+}
+
+#[test]
 fn no_pod_is_safe_to_stop_without_exec() {
     let scene = postgres();
     scene.forbid("create pods/exec");
     let report = scene.status("db");
     for row in rows(&report) {
         let why = row["role"]["unknown"].as_str().unwrap();
-        assert!(why.contains("forbidden: get and create pods/exec"), "{why}");
+        assert!(why.contains("forbidden: create pods/exec"), "{why}");
         assert_eq!(row["safe"]["answer"], "unknown", "{}", short(&report));
     }
     assert_eq!(
         finding(&report, "not-read")["message"],
-        "missing permission to get and create pods/exec: roles unknown"
+        "missing permission to create pods/exec: roles unknown"
     );
     assert!(
         !report.to_string().contains("--failover"),
@@ -547,7 +558,7 @@ fn no_pod_is_safe_to_stop_without_exec() {
             .run(&[command, &["--dry-run"]].concat())
             .expect_exit(7);
         assert!(
-            output.contains("missing permission to get and create pods/exec")
+            output.contains("missing permission to create pods/exec")
                 && !output.contains("fail over"),
             "{output:?}"
         );

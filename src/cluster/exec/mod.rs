@@ -14,6 +14,7 @@ use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Status;
 use kube::api::AttachParams;
+use serde_json::json;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
@@ -25,7 +26,7 @@ pub(crate) use standby::{StandbyShell, StandbyShells};
 pub(crate) use timeouts::RecentTimeouts;
 
 use super::{Cluster, ClusterError, Stopwatch, Traffic};
-use crate::model::{Answer, ContainerName, Namespace, Obstacle, Outcome, PodName, Probe, Script};
+use crate::model::{Answer, ContainerName, ExecVerb, Namespace, Obstacle, Outcome, PodName, Probe, Script};
 use crate::phrase::Quote;
 
 /// The maximum output of a command. Longer output is an error, because truncated output would be
@@ -58,8 +59,8 @@ const CONTAINER_STOPPED: [&str; 4] = [
 #[derive(Debug, thiserror::Error, strum::IntoStaticStr)]
 #[strum(serialize_all = "kebab-case")]
 enum ExecError {
-    #[error("{}", Obstacle::Forbidden)]
-    Forbidden,
+    #[error("{0}")]
+    Forbidden(Obstacle),
     /// It was not started, and would be refused again.
     #[error("{0}")]
     Refused(String),
@@ -88,7 +89,7 @@ impl Received {
             return Ok(answer);
         }
         match error {
-            ExecError::Forbidden => Err(Obstacle::Forbidden),
+            ExecError::Forbidden(obstacle) => Err(obstacle),
             ExecError::Refused(why) | ExecError::NotStarted(why) | ExecError::Lost(why) => {
                 Ok(Answer::Failed(why))
             }
@@ -369,13 +370,29 @@ impl Cluster {
 
         // Other errors may come from the kubelet. If the API server is away, the next read shows
         // it.
-        if matches!(attached, Err(ExecError::Forbidden)) {
-            let action = "get and create pods/exec".to_owned();
-            self.errors.note(Some(&ClusterError::Forbidden { action }));
-        } else {
+        if !matches!(attached, Err(ExecError::Forbidden(_))) {
             self.errors.note(None);
+            return attached;
         }
-        attached
+        let obstacle = Box::pin(self.missing_verbs(namespace, pod)).await;
+        let action = obstacle.permission().unwrap_or_default().to_owned();
+        self.errors.note(Some(&ClusterError::Forbidden { action }));
+        Err(ExecError::Forbidden(obstacle))
+    }
+
+    /// Asks for each verb, because a denial names only the first one that is missing.
+    async fn missing_verbs(&self, namespace: &Namespace, pod: &PodName) -> Obstacle {
+        let may = |verb: &str| {
+            self.may(json!({
+                "namespace": namespace, "verb": verb, "resource": "pods", "subresource": "exec",
+                "name": pod,
+            }))
+        };
+        match tokio::join!(may("get"), may("create")) {
+            (Ok(false), Ok(true)) => Obstacle::NoVerb(ExecVerb::Get),
+            (Ok(true), Ok(false)) => Obstacle::NoVerb(ExecVerb::Create),
+            _ => Obstacle::Forbidden,
+        }
     }
 }
 
@@ -522,7 +539,7 @@ fn ready_signal() -> (impl FnMut(&str), oneshot::Receiver<Stopwatch>) {
 fn outcome(argv: &[String], result: Result<Answer, ExecError>) -> Outcome {
     match result {
         Ok(answer) => Outcome::of(argv, answer),
-        Err(error @ (ExecError::Forbidden | ExecError::Refused(_))) => {
+        Err(error @ (ExecError::Forbidden(_) | ExecError::Refused(_))) => {
             Outcome::Failed(error.to_string())
         }
         Err(ExecError::NotStarted(why)) => Outcome::Again(why),
@@ -634,7 +651,7 @@ fn to_exec_error(error: &kube::Error, server: &str) -> ExecError {
     use http::StatusCode;
     use kube::client::UpgradeConnectionError;
     let classify = |code: StatusCode, why: String| match code {
-        StatusCode::FORBIDDEN => ExecError::Forbidden,
+        StatusCode::FORBIDDEN => ExecError::Forbidden(Obstacle::Forbidden),
         // The containers of a pod never change.
         StatusCode::BAD_REQUEST if why.contains("is not valid for pod") => ExecError::Refused(why),
         code if code.is_client_error() => ExecError::NotStarted(why),

@@ -154,11 +154,12 @@ pub(super) async fn check(
         deletions.extend_from_slice(entries);
         ledger.clone().book(&deletions).is_ok()
     };
-    let cleanup = if is_enough(cleanup_entries(cluster, plan, objects).await) {
+    let Keepers { own, others } = find_keepers(cluster, plan, objects).await;
+    let cleanup = if is_enough(own.clone()) {
         let name = &plan.workload.name;
         Some(kubectl("stateful cleanup {} -n {}", &[name, namespace]))
     } else {
-        is_enough(keepers_of_others(cluster, plan, objects).await)
+        is_enough([own, others].concat())
             .then(|| kubectl("stateful cleanup --all -n {}", &[namespace]))
     };
     let too_small = ledger.too_small(entries);
@@ -223,52 +224,47 @@ pub(super) async fn check_journals(
     problems
 }
 
-/// The deletions of the keeper PVCs that `cleanup` would make. It leaves those of a fence, and
-/// is refused as a whole if a member with an old volume is not ready, such as a fenced one.
-async fn cleanup_entries(cluster: &Cluster, plan: &Plan, objects: &Objects) -> Vec<Entry> {
-    let Some(set) = objects.set(plan.workload.name.as_str()) else {
-        return Vec::new();
-    };
+/// The deletions of keeper PVCs that `cleanup` would make. It leaves those of a fence.
+#[derive(Default)]
+struct Keepers {
+    /// Those of the plan's StatefulSet. Its cleanup is refused as a whole if a member with an old
+    /// volume is not ready, such as a fenced one.
+    own: Vec<Entry>,
+    /// Those that the runs of other workloads have left.
+    others: Vec<Entry>,
+}
+
+async fn find_keepers(cluster: &Cluster, plan: &Plan, objects: &Objects) -> Keepers {
+    let set = objects.set(plan.workload.name.as_str());
     let member_of = |label: &str| {
+        let set = set?;
         (0..set.stored.replicas())
             .map(|index| PodName(set.member(index.into())))
             .find(|member| label == retained_for(&objects.namespace, member))
     };
 
     let volumes = cluster.cluster_scoped::<PersistentVolume>();
-    let mut entries = Vec::new();
+    let mut keepers = Keepers::default();
+    let mut is_refused = false;
     for claim in &objects.claims {
         if claim.label(KEEPER_LABEL).is_some()
             && let Ok(volume) = volumes.get(claim.volume_name()).await
-            && let Some(member) = volume.label(RETAINED_LABEL).and_then(member_of)
+            && let Some(label) = volume.label(RETAINED_LABEL)
         {
-            if !objects
-                .pod(member.as_str())
-                .is_some_and(Stored::<Pod>::is_ready)
-            {
-                return Vec::new();
+            let deletion = Entry::Delete(Kind::Pvc, claim.name().to_owned());
+            if let Some(member) = member_of(label) {
+                let pod = objects.pod(member.as_str());
+                is_refused |= !pod.is_some_and(Stored::<Pod>::is_ready);
+                keepers.own.push(deletion);
+            } else {
+                keepers.others.push(deletion);
             }
-            entries.push(Entry::Delete(Kind::Pvc, claim.name().to_owned()));
         }
     }
-    entries
-}
-
-/// The deletions of the keeper PVCs that the runs of other workloads have left.
-async fn keepers_of_others(cluster: &Cluster, plan: &Plan, objects: &Objects) -> Vec<Entry> {
-    let own = retained_for(&objects.namespace, &PodName(plan.workload.name.to_string()));
-    let volumes = cluster.cluster_scoped::<PersistentVolume>();
-    let mut entries = Vec::new();
-    for claim in &objects.claims {
-        if claim.label(KEEPER_LABEL).is_some()
-            && let Ok(volume) = volumes.get(claim.volume_name()).await
-            && let Some(member) = volume.label(RETAINED_LABEL)
-            && !member.starts_with(&own)
-        {
-            entries.push(Entry::Delete(Kind::Pvc, claim.name().to_owned()));
-        }
+    if is_refused {
+        keepers.own.clear();
     }
-    entries
+    keepers
 }
 
 /// The objection for limits of one quota. It is transient, because the usage of a quota lags behind

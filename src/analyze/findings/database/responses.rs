@@ -210,9 +210,12 @@ pub(crate) fn find_unqueried(
                 obstacle.to_string(),
                 "the tool of the query was not started, because it could get the server OOM-killed",
             ),
-            Obstacle::Forbidden => (
+            Obstacle::Forbidden | Obstacle::NoVerb(_) => (
                 Code::NotRead,
-                "missing permission to get and create pods/exec".to_owned(),
+                format!(
+                    "missing permission to {}",
+                    obstacle.permission().unwrap_or_default()
+                ),
                 "the servers are queried inside their pods, and may be well",
             ),
         };
