@@ -36,7 +36,7 @@ pub(crate) use api::{Api, Confined, MANAGER};
 pub use connect::{ConnectArgs, Prompts, parse_duration};
 pub use error::{Cause, ClusterError};
 pub(crate) use exec::ExecRequest;
-pub(crate) use exec::{StandbyShell, StandbyShells};
+pub(crate) use exec::{Standby, StandbyShells};
 pub use kubeconfig::KubeconfigEntry;
 pub(crate) use list::Filter;
 pub use list::Scope;

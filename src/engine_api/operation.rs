@@ -20,6 +20,9 @@ pub(crate) struct Operations {
     /// Those that change nothing, and whose output no step of a downtime changes. They may run
     /// before it.
     pub(crate) constants: &'static [Definition],
+    /// A script that runs before a downtime, in the shell that then runs these operations. It
+    /// changes nothing in the database, and no operation may depend on it.
+    pub(crate) opening: &'static str,
     /// Those that run the server itself in a helper pod, each with the text that it logs when the
     /// work is done. Their commands may begin with assignments of variables.
     pub(crate) servers: &'static [(Definition, &'static str)],
@@ -37,6 +40,7 @@ impl Operations {
         cleanups: &[],
         slow: &[],
         constants: &[],
+        opening: "",
         servers: &[],
         needs_member_name: |_| false,
         lookup: |_| None,

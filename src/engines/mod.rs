@@ -29,6 +29,7 @@ mod zookeeper;
 
 use crate::engine_api::operation::Definition;
 use crate::engine_api::removal::with_other_server;
+use crate::engine_api::script::probe_argv;
 use crate::engine_api::{Engine, Evidence, Lookup, Operations, data_directory};
 use crate::model::{
     ContainerName, ContainerSpec, Pod, ProbeOutput, Recognised, Topology, Workload,
@@ -262,6 +263,14 @@ pub fn is_constant(operation: &Operation) -> bool {
     operations()
         .flat_map(|all| all.constants)
         .any(|constant| constant.name == operation.name)
+}
+
+/// The command that prepares a shell for the operations with these names.
+pub fn opening<'a>(mut names: impl Iterator<Item = &'a str>) -> Vec<String> {
+    let defines =
+        |all: &&Operations, name: &str| all.definitions.iter().any(|one| one.name == name);
+    let found = names.find_map(|name| operations().find(|all| defines(all, name)));
+    probe_argv(found.map_or("", |all| all.opening), &[])
 }
 
 /// Returns the lookup that must precede an operation, if any.

@@ -2,13 +2,13 @@
 
 use std::cell::RefCell;
 
-use futures_util::future::join_all;
+use itertools::Itertools;
 use k8s_openapi::api::core::v1::Service;
 
 use super::effects::statefulset;
-use crate::cluster::{Cluster, StandbyShell, StandbyShells, Stored};
+use crate::cluster::{Cluster, ExecRequest, Standby, StandbyShells, Stored};
 use crate::engines;
-use crate::model::{ContainerName, PodName};
+use crate::model::ContainerName;
 use crate::plan::{DowntimeStage, Effect, ObjectRef, Plan, Process, Step};
 
 /// The shells, outputs and objects that the steps of a downtime will need.
@@ -21,20 +21,25 @@ pub(super) struct HeadStart {
 }
 
 impl HeadStart {
-    /// Starts a shell for each command of the downtime. A shell stays in its container, so the pod
-    /// is identified now, and not again when the command is sent.
-    pub(super) async fn start_shells(&self, cluster: &Cluster, plan: &Plan) {
-        let start = async |(pod, container): (&ObjectRef, &ContainerName)| {
-            let name = PodName(pod.name.clone());
-            let shell = cluster
-                .start_standby_shell(&plan.workload.namespace, &name, container)
-                .await?;
+    /// Starts a shell for the commands of one container, each with whether it reads a line. A shell
+    /// stays in its container, so the pod is identified now, and not again when a command is sent.
+    pub(super) async fn start_shell(
+        &self,
+        cluster: &Cluster,
+        plan: &Plan,
+        pod: &ObjectRef,
+        commands: &[(ExecRequest<'_>, bool)],
+    ) {
+        let opening = engines::opening(commands.iter().map(|(command, _)| command.name));
+        let is_planned = async {
             let current = statefulset::member_pod(cluster, plan, &pod.name).await;
-            let is_planned = current.ok()??.uid() == pod.uid.as_str();
-            is_planned.then(|| self.shells.keep(name, container.clone(), shell))
+            matches!(current, Ok(Some(current)) if current.uid() == pod.uid.as_str())
         };
-        let commands = steps_in_present_pods(plan).flat_map(|step| containers(&step.effect));
-        join_all(commands.map(start)).await;
+        // Without it, each command starts on its own.
+        let _ = self
+            .shells
+            .start(cluster, &opening, commands, is_planned)
+            .await;
     }
 
     /// Reads the Services that the downtime redirects.
@@ -57,13 +62,9 @@ impl HeadStart {
         Some(services.swap_remove(index))
     }
 
-    /// A shell in the pod of the plan, if one still runs.
-    pub(super) fn take_shell(
-        &self,
-        pod: &ObjectRef,
-        container: &ContainerName,
-    ) -> Option<StandbyShell> {
-        self.shells.take(&pod.name, container)
+    /// A shell in the pod of the plan that has this command, if one still runs.
+    pub(super) fn take_shell(&self, command: &ExecRequest<'_>) -> Option<Standby<'_>> {
+        self.shells.take(command)
     }
 
     pub(super) fn has_shell(&self, pod: &ObjectRef, container: &ContainerName) -> bool {
@@ -101,17 +102,41 @@ fn steps_in_present_pods(plan: &Plan) -> impl Iterator<Item = &Step> {
         .filter_map(|index| plan.step(index))
 }
 
-/// The containers in which an effect starts a command during the downtime.
-fn containers(effect: &Effect) -> Vec<(&ObjectRef, &ContainerName)> {
-    if let Effect::Command { pod, container, .. } | Effect::Poll { pod, container, .. } = effect {
-        return vec![(pod, container)];
+/// The commands that the downtime starts, each with whether it reads a line, by their containers.
+pub(super) fn commands(plan: &Plan) -> Vec<Vec<(Process, bool)>> {
+    let all = steps_in_present_pods(plan).flat_map(|step| commands_of(&step.effect));
+    let by_container =
+        all.into_group_map_by(|(process, _)| (process.pod.name.clone(), process.container.clone()));
+    by_container.into_values().collect()
+}
+
+fn commands_of(effect: &Effect) -> Vec<(Process, bool)> {
+    if let Effect::Command {
+        pod,
+        container,
+        operation,
+        ..
+    }
+    | Effect::Poll {
+        pod,
+        container,
+        operation,
+        ..
+    } = effect
+    {
+        let process = Process {
+            pod: pod.clone(),
+            container: container.clone(),
+            operation: operation.clone(),
+        };
+        return vec![(process, false)];
     }
     let Effect::Pipe { from, into, .. } = effect else {
         return Vec::new();
     };
-    let mut found = vec![(&into.pod, &into.container)];
+    let mut found = vec![(into.clone(), true)];
     if !engines::is_constant(&from.operation) {
-        found.push((&from.pod, &from.container));
+        found.push((from.clone(), false));
     }
     found
 }

@@ -26,9 +26,19 @@ with_timeout "$probe_seconds" sh -c 'eval "unset script; $script"' "$0"
 echo "$1$?"; echo "$1" >&2
 command -v sleep >/dev/null && probe_seconds=$(with_timeout "$3" next_line) || exit 0; done"#;
 
-/// Waits at most `$1` seconds for a first line. PostgreSQL may take another exit code for a crash.
-const WAITER: &str = r#"next_line() { read -r line; }
-line=$(with_timeout "$1" next_line) || exit 0"#;
+/// Follows a function `load`, which reads a script. Runs the first one in this shell, and keeps `$2`
+/// more. Then it runs the one whose number is on the next line, until none comes for `$3` seconds.
+/// PostgreSQL may take another exit code than 0 for a crash.
+const WAITER: &str = r#"delimiter=$1 last=$2 idle_seconds=$3 number=0
+next_line() { read -r line && echo "$line"; }
+while [ "$number" -le "$last" ]; do load; eval "script_$number=\$script"; number=$((number + 1)); done
+eval "$script_0"
+while echo "$delimiter$?"; do
+echo "$delimiter" >&2
+number=$(with_timeout "$idle_seconds" next_line) || exit 0
+case $number in '' | *[!0-9]*) exit 0 ;; esac
+(eval "script=\$script_$number"; eval "$script")
+done"#;
 
 /// A script in a command: `sh -c TEXT kubectl-stateful ARGUMENT...`.
 ///
@@ -113,12 +123,13 @@ impl<'a> Script<'a> {
         Self::argv(&format!(r#"{LOADER}; eval "$script""#), &[])
     }
 
-    /// Like [`Self::command`], but an empty line comes before the script. It ends after
-    /// `idle_seconds` without that.
-    pub fn waiting_command(idle_seconds: u64) -> Vec<String> {
+    /// Reads an opening script and `count` more, and runs the opening one. Each further line has the
+    /// number of a script to run. Each time, both streams end as in [`Self::repeating_command`]. It
+    /// ends after `idle_seconds` without input.
+    pub fn waiting_command(delimiter: &str, count: usize, idle_seconds: u64) -> Vec<String> {
         Self::assemble(
-            &[Self::WITH_TIMEOUT, WAITER, LOADER, r#"eval "$script""#],
-            &[&idle_seconds.to_string()],
+            &[Self::WITH_TIMEOUT, "load() {", LOADER, "}", WAITER],
+            &[delimiter, &count.to_string(), &idle_seconds.to_string()],
         )
     }
 

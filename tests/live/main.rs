@@ -44,6 +44,7 @@ mod mongodb;
 mod mysql;
 mod mysql_failover;
 mod mysql_group;
+mod mysql_kills;
 mod mysql_semi_sync;
 mod namespace_owner;
 mod nats;

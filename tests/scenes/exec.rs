@@ -11,6 +11,8 @@ use tokio_tungstenite::tungstenite::protocol::Role;
 /// The first version of the protocol that can close the standard input.
 pub(crate) const PROTOCOL: &str = "v5.channel.k8s.io";
 
+type Socket = WebSocketStream<TokioIo<Upgraded>>;
+
 const STDIN: u8 = 0;
 const STDOUT: u8 = 1;
 const STDERR: u8 = 2;
@@ -220,7 +222,7 @@ fn append_result(script: &str, answer: Answer) -> Answer {
 }
 
 /// Reads until the standard input is complete or closed; `None` if the connection ends before.
-async fn read_stdin(socket: &mut WebSocketStream<TokioIo<Upgraded>>) -> Option<Vec<u8>> {
+async fn read_stdin(socket: &mut Socket) -> Option<Vec<u8>> {
     let mut stdin = Vec::new();
     loop {
         match socket.next().await {
@@ -237,13 +239,55 @@ async fn read_stdin(socket: &mut WebSocketStream<TokioIo<Upgraded>>) -> Option<V
     }
 }
 
-async fn has_next_line(socket: &mut WebSocketStream<TokioIo<Upgraded>>) -> bool {
+async fn next_input(socket: &mut Socket) -> Option<String> {
     while let Some(Ok(message)) = socket.next().await {
         if let Message::Binary(bytes) = message {
-            return bytes.first() == Some(&STDIN);
+            let text = bytes.strip_prefix(&[STDIN])?;
+            return Some(String::from_utf8_lossy(text).into_owned());
         }
     }
-    false
+    None
+}
+
+/// Plays a shell that gets an opening script and `count` more, and runs each when its number comes.
+pub(crate) async fn stand_by<F: Future<Output = Option<Answer>>>(
+    upgrade: OnUpgrade,
+    delimiter: String,
+    count: usize,
+    run: impl Fn(String) -> F,
+) -> Option<()> {
+    const END: &str = "\nkubectl-stateful\n";
+    let connection = TokioIo::new(upgrade.await.ok()?);
+    let mut socket = WebSocketStream::from_raw_socket(connection, Role::Server, None).await;
+    let mut loaded = String::new();
+    while loaded.matches(END).count() <= count {
+        loaded.push_str(&next_input(&mut socket).await?);
+    }
+    let scripts: Vec<&str> = loaded.split_inclusive(END).collect();
+
+    let mut answer = prints("")?;
+    // Any other failure is one of the container.
+    while answer.is_success() || answer.status["reason"] == "NonZeroExitCode" {
+        send_delimited(&mut socket, &answer, &delimiter).await;
+        let request = next_input(&mut socket).await?;
+        let (number, input) = request.split_once('\n').expect("a line");
+        let script = scripts[number.parse::<usize>().expect("the number of a script")];
+        answer = append_result(script, run(format!("{script}{input}")).await?);
+    }
+    finish(socket, answer).await;
+    Some(())
+}
+
+async fn send_delimited(socket: &mut Socket, answer: &Answer, delimiter: &str) {
+    let code = u8::from(!answer.is_success());
+    for (channel, text) in [
+        (STDOUT, format!("{}{delimiter}{code}\n", answer.stdout)),
+        (STDERR, format!("{}{delimiter}\n", answer.stderr)),
+    ] {
+        // The next read notices a closed connection.
+        let message = [&[channel], text.as_bytes()].concat();
+        let _ = socket.send(Message::binary(message)).await;
+    }
 }
 
 /// Reads the standard input of a command, calls `run` with it, and sends the result. With a
@@ -265,7 +309,7 @@ pub(crate) async fn respond<F: Future<Output = Option<Answer>>>(
     } else {
         Some(Vec::new())
     };
-    // A shell that has waited for a script in vain runs nothing.
+    // A command whose input was closed at once runs nothing.
     let Some(stdin) = stdin.filter(|stdin| !has_stdin || !stdin.is_empty()) else {
         return;
     };
@@ -278,18 +322,15 @@ pub(crate) async fn respond<F: Future<Output = Option<Answer>>>(
         let Some(delimiter) = delimiter.as_ref().filter(|_| answer.is_success()) else {
             break answer;
         };
-        for (channel, text) in [
-            (STDOUT, format!("{}{delimiter}0\n", answer.stdout)),
-            (STDERR, format!("{}{delimiter}\n", answer.stderr)),
-        ] {
-            // The next read notices a closed connection.
-            let message = [&[channel], text.as_bytes()].concat();
-            let _ = socket.send(Message::binary(message)).await;
-        }
-        if !has_next_line(&mut socket).await {
+        send_delimited(&mut socket, &answer, delimiter).await;
+        if next_input(&mut socket).await.is_none() {
             return;
         }
     };
+    finish(socket, answer).await;
+}
+
+async fn finish(mut socket: Socket, answer: Answer) {
     for (channel, text) in [
         (STDOUT, answer.stdout),
         (STDERR, answer.stderr),

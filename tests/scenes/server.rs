@@ -23,7 +23,9 @@ use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 use super::cluster::{ApiError, Cluster};
 use super::discovery;
 use super::distance::{Distance, travel};
-use super::exec::{Answer, Call, PROTOCOL, prints, respond, restore_command, unreachable};
+use super::exec::{
+    Answer, Call, PROTOCOL, prints, respond, restore_command, stand_by, unreachable,
+};
 use super::fault::{FaultResponse, Interference, KillCondition, PlannedFault};
 use super::request::{ApiRequest, Permission, Target};
 use super::tls::{HANDSHAKE, TLS};
@@ -204,6 +206,12 @@ async fn answer(
         let repeats = state.lock().unwrap().distance.is_some();
         let mut words = request.parameters("command").into_iter();
         let delimiter = words.find(|word| repeats && word.starts_with("end-"));
+        let standby = match request.parameters("command").as_slice() {
+            [.., word, count, _] if word.starts_with("standby-") => {
+                Some((word.clone(), count.parse().expect("the number of scripts")))
+            }
+            _ => None,
+        };
         let run = move |stdin: String| {
             let (state, request) = (Arc::clone(&state), request.clone());
             let started_in = started_in.clone();
@@ -217,7 +225,11 @@ async fn answer(
                 state.run(&request, stdin)
             }
         };
-        tokio::spawn(respond(upgrade, has_stdin, delimiter, run));
+        if let Some((delimiter, count)) = standby {
+            tokio::spawn(stand_by(upgrade, delimiter, count, run));
+        } else {
+            tokio::spawn(respond(upgrade, has_stdin, delimiter, run));
+        }
         return Ok(switching_protocols(&key));
     }
     Ok(reply(&result.into()))

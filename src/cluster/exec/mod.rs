@@ -22,11 +22,13 @@ use tokio::time::Instant;
 pub(super) use passwords::SharedPasswords;
 use process::Process;
 pub(super) use shell::IdleShells;
-pub(crate) use standby::{StandbyShell, StandbyShells};
+pub(crate) use standby::{Standby, StandbyShells};
 pub(crate) use timeouts::RecentTimeouts;
 
 use super::{Cluster, ClusterError, Stopwatch, Traffic};
-use crate::model::{Answer, ContainerName, ExecVerb, Namespace, Obstacle, Outcome, PodName, Probe, Script};
+use crate::model::{
+    Answer, ContainerName, ExecVerb, Namespace, Obstacle, Outcome, PodName, Probe, Script,
+};
 use crate::phrase::Quote;
 
 /// The maximum output of a command. Longer output is an error, because truncated output would be
@@ -229,17 +231,16 @@ impl Cluster {
         &self,
         command: &ExecRequest<'_>,
         line: Option<&str>,
-        shell: Option<StandbyShell>,
+        shell: Option<Standby<'_>>,
         timeout: Duration,
     ) -> Outcome {
         let text = line.map_or_default(|line| format!("{}\n", line.trim_end_matches('\n')));
         let run = async {
-            let running =
-                match shell.and_then(|shell| self.start_in(shell, command, line.is_some())) {
-                    Some(running) => running,
-                    None => self.start(command, None, line.is_some()).await?,
-                };
-            running
+            if let Some(shell) = shell {
+                return shell.run(&text).await;
+            }
+            self.start(command, None, line.is_some())
+                .await?
                 .wait_with_output(async { Input::KeepOpen(text.as_bytes()) }, |_| ())
                 .await
         };

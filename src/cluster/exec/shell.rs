@@ -26,32 +26,48 @@ const MAX_IDLE_SHELLS: usize = 32;
 
 /// The shells that have answered their last request completely.
 #[derive(Default)]
-pub(in crate::cluster) struct IdleShells(RefCell<Vec<(Stopwatch, Shell)>>);
+pub(in crate::cluster) struct IdleShells(RefCell<Vec<IdleShell>>);
+
+/// A running [`Script::repeating_command`].
+struct IdleShell {
+    pod: Uid,
+    probe: Probe,
+    idle: Stopwatch,
+    shell: Shell,
+}
 
 impl IdleShells {
     fn take(&self, pod: &Uid, probe: &Probe) -> Option<Shell> {
         let mut shells = self.0.borrow_mut();
         // After a suspend, this machine may be in another network.
-        shells.retain(|(idle, _)| idle.elapsed() < IDLE_TIMEOUT && !idle.was_suspended());
+        shells.retain(|one| one.idle.elapsed() < IDLE_TIMEOUT && !one.idle.was_suspended());
         let index = shells
             .iter()
-            .position(|(_, shell)| shell.pod == *pod && shell.probe == *probe)?;
-        Some(shells.swap_remove(index).1)
+            .position(|one| one.pod == *pod && one.probe == *probe)?;
+        Some(shells.swap_remove(index).shell)
     }
 
-    fn keep(&self, shell: Shell) {
+    fn keep(&self, pod: &Uid, probe: &Probe, shell: Shell) {
         let mut shells = self.0.borrow_mut();
         if shells.len() < MAX_IDLE_SHELLS {
-            shells.push((Stopwatch::start(), shell));
+            shells.push(IdleShell {
+                pod: pod.clone(),
+                probe: probe.clone(),
+                idle: Stopwatch::start(),
+                shell,
+            });
         }
     }
 }
 
-/// A running [`Script::repeating_command`].
-struct Shell {
-    pod: Uid,
-    probe: Probe,
-    /// Ends each answer. It is random, so that no name in a database can contain it.
+/// A text that ends each answer of a shell. It is random, so that no name in a database can contain
+/// it.
+pub(super) fn new_delimiter(prefix: &str) -> String {
+    format!("{prefix}-{:016x}:", RandomState::new().hash_one(()))
+}
+
+/// A shell that answers several requests.
+pub(super) struct Shell {
     delimiter: String,
     stdin: Box<dyn AsyncWrite + Unpin>,
     stdout: Box<dyn AsyncRead + Unpin>,
@@ -62,9 +78,14 @@ struct Shell {
 }
 
 impl Shell {
-    /// Sends a request. Returns the answer of the probe and this shell, or only the shell's own
+    /// Once this is `false`, the shell must be dropped.
+    pub(super) fn is_running(&mut self) -> bool {
+        self.exit_code.as_mut().now_or_never().is_none()
+    }
+
+    /// Sends a request. Returns the answer of the script and this shell, or only the shell's own
     /// answer if it has ended.
-    async fn request(
+    pub(super) async fn request(
         mut self,
         request: &str,
         received: &mut Received,
@@ -152,17 +173,23 @@ impl Cluster {
                     )
                     .await
             {
-                self.idle_shells.keep(shell);
+                self.idle_shells.keep(&pod.meta.uid, probe, shell);
                 return Ok(answer);
             }
             received = Received::default();
+            let delimiter = new_delimiter("end");
+            let argv = Script::repeating_command(
+                &delimiter,
+                seconds_in_container(timeout),
+                IDLE_TIMEOUT.as_secs(),
+            );
             let (answer, shell) = self
-                .start_shell(pod, probe, timeout)
+                .start_shell(&command, &argv, delimiter)
                 .await?
                 .request(&script.input(false), &mut received)
                 .await?;
             if let Some(shell) = shell {
-                self.idle_shells.keep(shell);
+                self.idle_shells.keep(&pod.meta.uid, probe, shell);
             }
             Ok(answer)
         };
@@ -170,25 +197,14 @@ impl Cluster {
         result.or_else(|error| received.into_answer(error))
     }
 
-    async fn start_shell(
+    /// Starts `argv` in the container of a command.
+    pub(super) async fn start_shell(
         &self,
-        pod: &Pod,
-        probe: &Probe,
-        timeout: Duration,
+        command: &ExecRequest<'_>,
+        argv: &[String],
+        delimiter: String,
     ) -> Result<Shell, ExecError> {
-        let delimiter = format!("end-{:016x}:", RandomState::new().hash_one(()));
-        let argv = Script::repeating_command(
-            &delimiter,
-            seconds_in_container(timeout),
-            IDLE_TIMEOUT.as_secs(),
-        );
-        let mut process = self
-            .attach(
-                &ExecRequest::probe(&pod.meta.namespace, &pod.name(), probe),
-                &argv,
-                true,
-            )
-            .await?;
+        let mut process = self.attach(command, argv, true).await?;
         let (Some(stdin), Some(stdout), Some(stderr)) = (
             process.stdin.take(),
             process.stdout.take(),
@@ -199,8 +215,6 @@ impl Cluster {
             ));
         };
         Ok(Shell {
-            pod: pod.meta.uid.clone(),
-            probe: probe.clone(),
             delimiter,
             stdin: Box::new(stdin),
             stdout: Box::new(stdout),

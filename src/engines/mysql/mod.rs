@@ -105,6 +105,7 @@ pub(super) const MYSQL: Engine = Engine {
         pipes: operations::PIPES,
         cleanups: operations::CLEANUPS,
         constants: &[operations::CREDENTIALS],
+        opening: operations::OPENING,
         ..operations::OPERATIONS
     },
     copies: Copies {

@@ -7,6 +7,13 @@ use crate::plan::HELPER_INPUT;
 
 const CLIENT: &str = concat!(include_str!("../env_or_file.sh"), include_str!("client.sh"));
 
+pub(super) const OPENING: &str = concat!(
+    include_str!("../env_or_file.sh"),
+    include_str!("client.sh"),
+    include_str!("shared-client.sh"),
+    include_str!("open-client.sh")
+);
+
 /// How long Group Replication waits for running transactions, in seconds.
 const GROUP_TIMEOUT_SECONDS: &str = "30";
 
@@ -225,10 +232,13 @@ pub(super) const PIPES: &[(Definition, Definition)] = &[
 pub(super) const CLEANUPS: &[Definition] = &[SET_VARIABLES];
 
 fn script(text: &str, args: &[&str]) -> Vec<String> {
-    change_argv(
-        &[CLIENT, include_str!("statements.sh"), text].concat(),
-        args,
-    )
+    let parts = [
+        CLIENT,
+        include_str!("shared-client.sh"),
+        include_str!("statements.sh"),
+        text,
+    ];
+    change_argv(&parts.concat(), args)
 }
 
 fn on_replica(text: &str, args: &[&str]) -> Vec<String> {

@@ -21,6 +21,7 @@ const LOGIN_SCRIPT: &str = concat!(
     "unknown() { failed; }\nexit_on_error() { failed \"$2\"; }\n",
     include_str!("../env_or_file.sh"),
     include_str!("client.sh"),
+    include_str!("shared-client.sh"),
     include_str!("statements.sh"),
     include_str!("receiver.sh"),
     include_str!("replication-login.sh"),

@@ -1,7 +1,11 @@
 # SQL statements of this product. They are read from standard input, so that no secret appears on a command line.
-log_in 'SELECT VERSION()' || exit_on_error 1 "$reply"
-# The version is on the last line, after warnings.
-version=$(printf '%s\n' "$reply" | tail -n 1)
+if has_open_client; then
+  version=${open_version-} user=${open_user-} server_host=${open_host-} client_options=${open_options-}
+else
+  log_in 'SELECT VERSION()' || exit_on_error 1 "$reply"
+  # The version is on the last line, after warnings.
+  version=$(printf '%s\n' "$reply" | tail -n 1)
+fi
 case $version in
 *MariaDB* | 5.* | 8.0.[0-9] | 8.0.[0-9][!0-9]* | 8.0.1[0-9]* | 8.0.2[0-5]*)
   replica=SLAVE option_prefix=MASTER change_source='CHANGE MASTER TO' public_key=GET_MASTER_PUBLIC_KEY ;;
@@ -14,17 +18,23 @@ case $version in *MariaDB* | 5.*) set_global='SET GLOBAL' ;; *) set_global='SET 
 case $version in
 *MariaDB*)
   family=mariadb gtid='MASTER_USE_GTID = slave_pos' set_read_only='SET GLOBAL read_only = ON' set_writable='SET GLOBAL read_only = OFF'
-  select_executed='SELECT @@GLOBAL.gtid_current_pos' wait_for_gtids='SELECT MASTER_GTID_WAIT' ;;
+  select_executed='SELECT @@GLOBAL.gtid_current_pos' logged_gtids=@@GLOBAL.gtid_binlog_pos wait_for_gtids='SELECT MASTER_GTID_WAIT' ;;
 *)
   family=mysql gtid="${option_prefix}_AUTO_POSITION = 1" set_read_only="$set_global super_read_only = ON"
   set_writable="$set_global super_read_only = OFF; $set_global read_only = OFF"
-  select_executed='SELECT @@GLOBAL.gtid_executed' wait_for_gtids='SELECT WAIT_FOR_EXECUTED_GTID_SET' ;;
+  select_executed='SELECT @@GLOBAL.gtid_executed' logged_gtids=@@GLOBAL.gtid_executed wait_for_gtids='SELECT WAIT_FOR_EXECUTED_GTID_SET' ;;
 esac
 # Runs the statements $1. If the connection is lost (errors 2000 to 2999), it is unknown what they changed; other errors are those of
 # the server. `echo` would replace backslashes in passwords. In binary mode, the client runs no commands of its own, such as `\!`.
 sql() {
-  { client_error=$(printf '%s\n' "SET NAMES utf8mb4; SET SESSION TRANSACTION READ WRITE; $1" |
-    run_client --binary-mode --default-character-set=utf8mb4 --skip-column-names --raw 2>&1 >&4 4>&-) && return; } 4>&1
+  settings='SET NAMES utf8mb4; SET SESSION TRANSACTION READ WRITE;'
+  if keeps_session "$1" && has_open_client; then
+    if in_open_client "$settings $1"; then printf %s "$open_reply" && return; fi
+    case $open_reply in *ERROR*) client_error=$open_reply ;; *) unknown "the client has ended" ;; esac
+  else
+    { client_error=$(printf '%s\n' "$settings $1" |
+      run_client --binary-mode --default-character-set=utf8mb4 --skip-column-names --raw 2>&1 >&4 4>&-) && return; } 4>&1
+  fi
   printf '%s\n' "$client_error" >&2
   # 3724: Group Replication still works on an earlier statement, which can take longer than one attempt.
   case $client_error in *'ERROR 2'[0-9][0-9][0-9]' '*) unknown ;; *'ERROR 3724 '*) again ;; *) failed ;; esac
@@ -35,14 +45,18 @@ disconnect() {
   clients=$(sql "SELECT CONCAT('KILL ', ID, ';') FROM information_schema.processlist WHERE ID <> CONNECTION_ID() ${1:+AND ID < $1}
     AND (COMMAND NOT IN ('Connect', 'Daemon') OR USER = 'unauthenticated user') AND COMMAND <> 'Killed'
     AND COMMAND NOT LIKE 'Binlog Dump%' AND USER NOT IN ('system user', 'event_scheduler', 'mysql.session');")
-  printf '%s\n' "$clients" | run_client --force 2>/dev/null || true # some may have disconnected already
+  # Some may have disconnected already, which ends the open client.
+  if [ -n "$clients" ] && ! { has_open_client && in_open_client "$clients"; }; then
+    printf '%s\n' "$clients" | run_client --force 2>/dev/null || true
+  fi
   # shellcheck disable=SC2086 # two words for each
   set -- $clients
   echo $(($# / 2))
 }
-# Ends all sessions that exist now, and verifies that. A session keeps the default for transactions that it got when it connected.
+# Ends all other sessions of MariaDB that exist now, and verifies that. A session keeps the default for transactions that it got when it connected.
 end_earlier_sessions() {
-  first_new=$(sql 'SELECT CONNECTION_ID();')
+  last_id=$(sql "SHOW GLOBAL STATUS LIKE 'Connections';")
+  first_new=$((${last_id##*[!0-9]} + 1))
   for _ in 1 2 3 4 5; do
     sessions=$(disconnect "$first_new")
     if [ "$sessions" = 0 ]; then return; fi
@@ -124,5 +138,8 @@ continue_after_last_gtid() {
   for one in $(printf '%s\n' $gtids | sort -t - -k 1,1n -k 3,3nr); do
     if [ "${one%%-*}" != "$domain" ]; then last=${last:+$last,}$one domain=${one%%-*}; fi
   done
+  if refusal=$(sql "SET GLOBAL gtid_slave_pos = '$last';" 2>&1 3>/dev/null); then return; fi
+  # 1947: the binary log has a later transaction by now.
+  case $refusal in *'ERROR 1947 '*) failed "a client that can bypass read_only is still writing" ;; esac
   sql "SET GLOBAL gtid_slave_pos = '$last';"
 }

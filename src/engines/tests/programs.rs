@@ -213,15 +213,31 @@ fn a_repeated_script_runs_once_for_each_request_and_its_shell_ends_when_idle() {
 }
 
 #[test]
-fn a_waiting_shell_runs_one_script_with_its_input_or_ends_when_idle() {
-    let argv = Script::argv(r#"read -r line; printf %s "$1 $line"; exit 3"#, &["it's"]);
-    let request = format!("\n{}here\n", Script::of(&argv).unwrap().input(true));
-    let cases = [(request.as_str(), "it's here", 3), ("", "", 0)];
-    for (shell, (input, expected, code)) in iproduct!(shells(), cases) {
-        let idle_seconds = if input.is_empty() { 1 } else { 60 };
+fn a_waiting_shell_runs_the_scripts_that_are_asked_for_and_ends_when_idle() {
+    let input = |text, reads| {
+        Script::of(&Script::argv(text, &["it's"]))
+            .unwrap()
+            .input(reads)
+    };
+    let scripts = [
+        input("opened=yes", true),
+        input(r#"read -r line; printf %s "$1 $line"; exit 3"#, true),
+        input(
+            r#"set -e; echo "$opened"; opened=no; false; echo more"#,
+            false,
+        ),
+    ]
+    .concat();
+    let requests = format!("{scripts}2\n1\nhere\n2\nunread\n1\nnever\n");
+    let cases = [
+        (scripts.as_str(), "|0\n"),
+        (&requests, "|0\nyes\n|1\nit's here|3\nyes\n|1\n"),
+    ];
+    for (shell, (input, expected)) in iproduct!(shells(), cases) {
+        let idle_seconds = if input == scripts { 1 } else { 60 };
         let mut process = Command::new(shell[0])
             .args(&shell[1..])
-            .args(&Script::waiting_command(idle_seconds)[1..])
+            .args(&Script::waiting_command("|", 2, idle_seconds)[1..])
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn()
@@ -232,7 +248,7 @@ fn a_waiting_shell_runs_one_script_with_its_input_or_ends_when_idle() {
         let printed = String::from_utf8_lossy(&output.stdout);
         assert_eq!(
             (printed.as_ref(), output.status.code()),
-            (expected, Some(code)),
+            (expected, Some(0)),
             "{shell:?}"
         );
     }

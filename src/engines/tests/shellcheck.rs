@@ -75,6 +75,8 @@ fn other_commands() -> Vec<(String, Vec<String>)> {
         ));
     }
     for engine in ENGINES {
+        let opening = probe_argv(engine.operations.opening, &[]);
+        commands.push((format!("{}.opening", engine.name), opening));
         let mut probes = engine.probes(&workload, &pod, &container);
         probes.extend(engine.log_probe(&container));
         probes.push(engine.client_probe(&pod, &container, ""));

@@ -6,9 +6,10 @@ use futures_util::future::join_all;
 use k8s_openapi::api::core::v1 as core;
 
 use super::LiveCluster;
-use crate::cluster::{Cluster, ExecRequest, StandbyShell, Stored};
+use crate::cluster::{Cluster, ExecRequest, Standby, Stored};
 use crate::collect;
 use crate::execute::effects::statefulset;
+use crate::execute::head_start;
 use crate::execute::target::{ExecutionTarget, SendError, send_sequentially};
 use crate::model::{ContainerName, Known, Outcome, Pod, PodName, RecipientKind, Script};
 use crate::phrase::{Quote, text};
@@ -69,6 +70,29 @@ impl LiveCluster<'_> {
         Ok(table.add_to(&argv))
     }
 
+    /// Gives the scripts of the downtime to a shell in each of their containers.
+    pub(super) async fn start_shells(&self) {
+        let start = async |processes: Vec<(Process, bool)>| {
+            let mut commands = Vec::new();
+            for (process, reads_line) in &processes {
+                let command =
+                    self.command(&process.pod.name, &process.container, &process.operation);
+                // An operation that still lacks the result of its lookup has no command yet.
+                if let Ok(command) = command.await
+                    && Script::of(&command.argv).is_some()
+                {
+                    commands.push((command, *reads_line));
+                }
+            }
+            let pod = &processes[0].0.pod;
+            let starting = self
+                .head_start
+                .start_shell(self.cluster, self.plan, pod, &commands);
+            starting.await;
+        };
+        join_all(head_start::commands(self.plan).into_iter().map(start)).await;
+    }
+
     /// Runs a command in the pod recorded in the plan, and returns its output.
     pub(super) async fn run(
         &self,
@@ -87,8 +111,7 @@ impl LiveCluster<'_> {
         command: &ExecRequest<'_>,
         line: Option<&str>,
     ) -> Result<String, SendError> {
-        let shell = Script::of(&command.argv)
-            .and_then(|_| self.head_start.take_shell(pod, command.container));
+        let shell = self.head_start.take_shell(command);
         if shell.is_none() {
             self.ensure_same_member(pod).await?;
         }
@@ -149,7 +172,7 @@ impl LiveCluster<'_> {
         &self,
         command: &ExecRequest<'_>,
         line: Option<&str>,
-        shell: Option<StandbyShell>,
+        shell: Option<Standby<'_>>,
     ) -> Result<String, SendError> {
         let limit = if engines::is_slow(command.name) {
             SLOW_COMMAND_TIMEOUT

@@ -363,7 +363,7 @@ impl ExecutionTarget for LiveCluster<'_> {
             join_all(head_start::constant_inputs(self.plan).map(fetch)).await;
             let (snapshot, (), ()) = tokio::join!(
                 self.read(pods),
-                self.head_start.start_shells(self.cluster, self.plan),
+                self.start_shells(),
                 self.head_start.read_services(self.cluster, self.plan)
             );
             // A probe that is sent in vain must be cheap: other engines start a VM for it.

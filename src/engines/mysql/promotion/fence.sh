@@ -17,5 +17,5 @@ if [ "$family" = mariadb ]; then
 else
   disconnect
 fi
-executed=$(sql "$select_executed;")
+executed=$(sql "SET @fenced_at = NOW(6), @fenced_gtids = $logged_gtids; $select_executed;")
 ok "$executed"

@@ -12,9 +12,10 @@
 //!          other replicas replicate from it
 //! ```
 //!
-//! The safe path probes the members between the fence and the promotion. The fast path needs
-//! `super_read_only`, which stops all users and survives a restart. It redirects clients, fences
-//! and promotes without a probe in between.
+//! The safe path probes the members between the fence and the promotion, and the fast path does
+//! not. For MySQL it needs `super_read_only`, which stops all users and survives a restart, and
+//! redirects the clients first. MariaDB has no such setting, so its old primary is asked once more
+//! whether writes have stopped, and clients reach the candidate only after its promotion.
 //! <https://dev.mysql.com/doc/refman/8.0/en/server-system-variables.html#sysvar_super_read_only>
 //!
 //! Group Replication needs one command on the candidate. A primary that does not respond needs a
@@ -198,29 +199,32 @@ impl Switchover<'_> {
     /// Semi-synchronous commits would wait for the old primary, so its replication must be verified
     /// before the promotion.
     fn can_use_fast_path(&self) -> bool {
+        let stops_all_users =
+            self.candidate.is_on("super_read_only") && self.primary.is_on("persisted_globals_load");
         self.request.path != SwitchoverPath::Safe
-            && self.candidate.is_on("super_read_only")
-            && self.primary.is_on("persisted_globals_load")
+            && (stops_all_users || self.primary.is_mariadb())
             && [self.primary, self.candidate]
                 .iter()
                 .all(|server| !semi_sync::is_on(semi_sync::source_flag(server)))
     }
 
     fn fast_path(&self) -> Promotion<SwitchoverDetails> {
-        let promote = Step {
+        let mut promote = vec![steps::fence_and_catch_up(self), steps::demote(self)];
+        let mut redirect = Redirect::BeforePromotion;
+        if self.primary.is_mariadb() {
+            promote.push(steps::confirm_fence(self));
+            redirect = Redirect::AfterPromotion;
+        }
+        promote.push(Step {
             requires: Vec::new(),
             ..steps::promote(self)
-        };
+        });
         Promotion {
             summary: Summary::lossless("writes pause for about a second"),
-            promote: vec![
-                steps::fence_and_catch_up(self),
-                steps::demote(self),
-                promote,
-            ],
+            promote,
             details: SwitchoverDetails {
                 path: Some(SwitchoverPath::Fast),
-                redirect: Redirect::BeforePromotion,
+                redirect,
                 in_one_batch: true,
                 ..SwitchoverDetails::default()
             },

@@ -32,6 +32,11 @@ pub(super) fn fenced(pod: &str) -> Check {
     PromotionCheck::Fenced.of(pod, format!("{pod} is read-only"))
 }
 
+fn fenced_for_all(member: &MemberServer) -> Check {
+    let description = format!("{} is read-only for all users", name(member));
+    PromotionCheck::FencedForAll.of(name(member), description)
+}
+
 fn replicates_from(member: &MemberServer, source: &MemberServer) -> Check {
     PromotionCheck::ReplicatesFrom {
         primary: source.pod.name.clone(),
@@ -139,6 +144,26 @@ pub(super) fn catch_up(switchover: &Switchover<'_>) -> Step {
         Undo::not_needed("waiting changes nothing"),
         COMMAND_TIMEOUT,
     )
+}
+
+/// Like [`catch_up`], as the last step before a promotion without a probe.
+pub(super) fn confirm_fence(switchover: &Switchover<'_>) -> Step {
+    let (from, to) = (switchover.from, &switchover.request.candidate);
+    let effect = Effect::Pipe {
+        from: from.process(operations::EXECUTED_GTIDS.with(&[])),
+        into: to.process(operations::CATCH_UP.with(&[])),
+        description: format!(
+            "check that writes on {} have stopped, and that {} has them all",
+            name(from),
+            name(to)
+        ),
+    };
+    Step {
+        effect,
+        // A run that is resumed before the promotion relies on this.
+        ensures: vec![fenced_for_all(from)],
+        ..catch_up(switchover)
+    }
 }
 
 /// [`fence`] and [`catch_up`] in one step.
@@ -254,12 +279,8 @@ pub(super) fn promote(switchover: &Switchover<'_>) -> Step {
     let from = switchover.from;
     let to = &switchover.request.candidate;
     let step = make_writable(to, format!("promote {} to switch back", name(from)));
-    let fenced_for_all = PromotionCheck::FencedForAll.of(
-        name(from),
-        format!("{} is read-only for all users", name(from)),
-    );
     Step {
-        requires: vec![fenced_for_all, fully_replicated(name(from), to)],
+        requires: vec![fenced_for_all(from), fully_replicated(name(from), to)],
         ..step
     }
 }
