@@ -53,6 +53,9 @@ pub(super) struct PendingProbe {
     client_start: Duration,
     /// Set if it asks about a whole cluster, with the name of the database.
     cluster_probe: Option<(String, &'static ClusterProbe)>,
+    /// Whether half of a StatefulSet of that database is not ready. If the question then times out,
+    /// no other member would answer it, or the next one.
+    may_lack_quorum: bool,
 }
 
 impl PendingProbe {
@@ -64,6 +67,7 @@ impl PendingProbe {
             is_node_down: is_node_down(snapshot, pod),
             client_start: Duration::ZERO,
             cluster_probe: None,
+            may_lack_quorum: false,
         }
     }
 
@@ -77,7 +81,11 @@ impl PendingProbe {
     ) -> Self {
         let mut cluster_probes = engine.cluster_probes.iter();
         let cluster_probe = cluster_probes.find(|listed| listed.id == probe.id);
+        let is_half_down =
+            |set: &&Workload| set.replicas > 1 && set.status.ready * 2 <= set.replicas;
         Self {
+            may_lack_quorum: cluster_probe.is_some()
+                && snapshot.database_of(set).iter().any(is_half_down),
             client_start: Duration::from_secs(engine.client_start_seconds),
             cluster_probe: cluster_probe.map(|listed| (set.database_name().to_owned(), listed)),
             ..Self::new(snapshot, pod, probe)
@@ -172,6 +180,7 @@ pub(super) async fn send_probes(
                 shared_timeout: &shared_timeout,
                 kept_bytes: Cell::new(0),
                 unreachable: RefCell::default(),
+                stalled: RefCell::default(),
             };
             prober.send_all(queries).await
         })
@@ -233,6 +242,8 @@ struct Prober<'a> {
     /// The containers in which a probe has not ended, with the reason. It may still be running, and
     /// the next one would hang as well.
     unreachable: RefCell<BTreeMap<(Uid, ContainerName), String>>,
+    /// The databases that may lack a quorum and have not answered a question, with the reason.
+    stalled: RefCell<BTreeMap<String, String>>,
 }
 
 impl Prober<'_> {
@@ -255,7 +266,9 @@ impl Prober<'_> {
 
     /// Sends equal queries one after the other until one succeeds, and returns its answer for each
     /// of them. If none does, a member that was asked keeps its own failure.
-    async fn ask(&self, queries: Vec<PendingProbe>) -> Vec<ProbeOutput> {
+    async fn ask(&self, mut queries: Vec<PendingProbe>) -> Vec<ProbeOutput> {
+        // A run asks again and again, and may get only one attempt each time.
+        queries.sort_by_key(|query| self.has_timed_out(query));
         let mut attempts = 0;
         let mut answers = Vec::new();
         for query in &queries {
@@ -286,6 +299,11 @@ impl Prober<'_> {
     async fn send(&self, query: &PendingProbe) -> Result<Answer, Obstacle> {
         if let Some(why) = self.unreachable.borrow().get(&query.container()) {
             return Ok(Answer::Failed(why.clone()));
+        }
+
+        let database = query.cluster_probe.as_ref().map(|(database, _)| database);
+        if let Some(why) = database.and_then(|name| self.stalled.borrow().get(name).cloned()) {
+            return Ok(Answer::Failed(why));
         }
 
         let PendingProbe { pod, probe, .. } = query;
@@ -322,18 +340,29 @@ impl Prober<'_> {
         if let Answer::Failed(why) = &answer {
             let mut unreachable = self.unreachable.borrow_mut();
             unreachable.insert(query.container(), why.clone());
+            if let Some(database) = database
+                && query.may_lack_quorum
+                && self.has_timed_out(query)
+            {
+                let mut stalled = self.stalled.borrow_mut();
+                stalled.insert(database.clone(), why.clone());
+            }
         }
         Ok(answer)
+    }
+
+    fn has_timed_out(&self, query: &PendingProbe) -> bool {
+        let timeouts = &self.cluster.timeouts;
+        timeouts.contains(&query.pod.meta.uid, query.probe.id)
     }
 
     /// A slow server gets the whole time, unless there is evidence that it will not respond.
     fn timeout_of(&self, query: &PendingProbe) -> Duration {
         let whole = self.shared_timeout.timeout;
         let short = whole.min(SHORT_PROBE_TIMEOUT);
-        let timeouts = &self.cluster.timeouts;
         if query.is_node_down {
             short
-        } else if timeouts.contains(&query.pod.meta.uid, query.probe.id) {
+        } else if self.has_timed_out(query) {
             short + query.client_start
         } else {
             whole + query.client_start
