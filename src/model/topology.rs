@@ -157,7 +157,15 @@ impl Topology {
 
     /// Returns the member of a pod.
     pub fn member(&self, pod: &PodName) -> Option<&Member> {
-        self.members.iter().find(|member| member.pod == *pod)
+        // Within one StatefulSet, this is the order of the ordinals.
+        fn order(pod: &PodName) -> (usize, &str) {
+            (pod.as_str().len(), pod.as_str())
+        }
+        let members = &self.members;
+        match members.binary_search_by_key(&order(pod), |member| order(&member.pod)) {
+            Ok(position) => members.get(position),
+            Err(_) => members.iter().find(|member| member.pod == *pod),
+        }
     }
 
     /// The role of a member in the word of its engine; `None` if it is unknown.

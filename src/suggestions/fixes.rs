@@ -11,17 +11,22 @@ const MAX_COMMANDS: usize = 3;
 
 /// Replaces each command that would be refused too by the reason, and by the fix for that.
 pub fn check_fixes(situation: &Situation<'_>, objections: &mut [Objection]) {
+    for objection in objections {
+        if let Some(fix) = &objection.fix {
+            objection.fix = Some(check_advice(situation, fix, &[&objection.reason]));
+        }
+    }
+}
+
+/// The same for any sentence with a command. `reasons` have been shown already.
+pub fn check_advice(situation: &Situation<'_>, advice: &Text, reasons: &[&str]) -> Text {
     let proposals = Proposals {
         snapshot: situation.snapshot,
         criteria: &situation.criteria(),
         container: situation.container,
         set: &situation.workload.meta.uid,
     };
-    for objection in objections {
-        if let Some(fix) = &objection.fix {
-            objection.fix = Some(proposals.checked(fix, &[&objection.reason]));
-        }
-    }
+    proposals.checked(advice, reasons)
 }
 
 impl Proposals<'_> {

@@ -11,10 +11,13 @@ mod proposal;
 mod tests;
 mod typed;
 
-pub use fixes::check_fixes;
+use std::collections::HashMap;
+
+pub use fixes::{check_advice, check_fixes};
 use proposal::Proposals;
 
 use crate::analyze::diff::{self, ObjectKind, SetDiff};
+use crate::analyze::facts::surroundings::{Surroundings, around};
 use crate::analyze::report::{MergedFinding, Report};
 use crate::analyze::{Criteria, analyze};
 use crate::model::{
@@ -117,19 +120,29 @@ pub fn check_commands(
 /// state that no snapshot has.
 pub fn check_predictions(input: &diff::Input<'_>, container: Option<&str>, diffs: &mut [SetDiff]) {
     let (snapshot, criteria) = (input.snapshot, input.criteria);
-    for diff in diffs {
+    let all: Vec<&Workload> = snapshot.workloads.iter().collect();
+    let surroundings = Surroundings::new(snapshot, &all);
+    let databases = snapshot.databases();
+    let by_name: HashMap<&str, _> = databases
+        .iter()
+        .flat_map(|sets| {
+            sets.iter()
+                .map(move |set| (set.meta.name.as_str(), (*set, sets)))
+        })
+        .collect();
+    for diff in diffs
+        .iter_mut()
+        .filter(|diff| diff.kind == ObjectKind::StatefulSet)
+    {
         let mut options = diff.findings.iter().flat_map(|one| &one.options);
         if options.all(|option| option.command.is_none()) {
             continue;
         }
-        let mut sets = snapshot.workloads.iter();
-        let Some(set) =
-            sets.find(|set| diff.kind == ObjectKind::StatefulSet && set.name() == diff.name)
-        else {
+        let Some(&(set, sets)) = by_name.get(diff.name.as_str()) else {
             continue;
         };
         let proposals = Proposals {
-            snapshot: &snapshot.around(&set.meta.uid),
+            snapshot: &surroundings.of(sets),
             criteria,
             container,
             set: &set.meta.uid,
@@ -331,7 +344,7 @@ impl Checker<'_> {
     }
 
     fn simulate(&self, calls: &[Call]) -> Verdict {
-        let mut snapshot = self.snapshot.around(self.set);
+        let mut snapshot = around(self.snapshot, self.set);
         let findings = |snapshot: &Snapshot| {
             analyze(snapshot, self.criteria)
                 .into_iter()

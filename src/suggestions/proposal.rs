@@ -3,6 +3,7 @@
 use jiff::Timestamp;
 
 use super::Verdict;
+use crate::analyze::facts::surroundings::around;
 use crate::analyze::facts::{Row, Safe};
 use crate::analyze::report::Report;
 use crate::analyze::{Criteria, diff};
@@ -49,7 +50,7 @@ pub(super) fn suggest_switchover(
     if !engines::by_name(&head.engine.engine).is_some_and(|engine| engine.is_verified) {
         return;
     }
-    let snapshot = snapshot.around(&head.uid);
+    let snapshot = around(snapshot, &head.uid);
     let situation = Situation::new(&snapshot, &head.uid, container, criteria);
     // With a primary for each shard, `promote` chooses no candidate by itself.
     let Some(situation) = situation.filter(|situation| !situation.is_sharded()) else {
@@ -76,7 +77,7 @@ pub(super) fn note_forbidden_failover(
     if !snapshot.are_volumes_read_only && !snapshot.gaps.iter().any(Gap::needs_cluster_role) {
         return;
     }
-    let snapshot = snapshot.around(&report.head.uid);
+    let snapshot = around(snapshot, &report.head.uid);
     let Some(situation) = Situation::new(&snapshot, &report.head.uid, container, criteria) else {
         return;
     };
@@ -95,7 +96,7 @@ pub(super) fn note_refused_changes(
     container: Option<&str>,
     report: &mut Report,
 ) {
-    let snapshot = snapshot.around(&report.head.uid);
+    let snapshot = around(snapshot, &report.head.uid);
     let Some(situation) = Situation::new(&snapshot, &report.head.uid, container, criteria) else {
         return;
     };

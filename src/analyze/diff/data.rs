@@ -303,7 +303,7 @@ fn check_user(update: &Update<'_>, servers: &Servers<'_>) -> Option<Prediction> 
 
 /// The PVCs of a pod template that Helm has created, and deletes.
 pub(super) fn deleted_claims(running: &Running<'_>) -> Vec<Prediction> {
-    let claims = running.input.snapshot.claims.iter();
+    let claims = running.near.claims.iter();
     let deleted = claims.filter(|claim| {
         running.old.has_plain_claim(&claim.meta.name)
             && running.releases.delete(claim, running.input.manifests)

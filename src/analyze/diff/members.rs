@@ -197,7 +197,7 @@ fn restarted(update: &Update<'_>, new: &Workload) -> Option<Prediction> {
         return Some(loss.details(changes));
     }
 
-    let is_alone = running.input.snapshot.database_of(old).len() == 1 && old.replicas == 1;
+    let is_alone = running.near.workloads.len() == 1 && old.replicas == 1;
     let primary = restarted.iter().find(|member| running.is_primary(member));
     let clients = match primary {
         _ if is_alone => "the database is down meanwhile".to_owned(),

@@ -25,6 +25,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 
 use super::facts::Row;
+use super::facts::surroundings::Surroundings;
 use super::{Analysis, Criteria};
 use crate::engine_api::Engine;
 use crate::engines;
@@ -219,16 +220,21 @@ pub fn diff(input: &Input<'_>) -> Vec<SetDiff> {
     let releases = &Releases::replaced(input.manifests, input.snapshot);
     let new_findings = rules::new_findings(input, releases);
 
+    let all: Vec<&Workload> = input.snapshot.workloads.iter().collect();
+    let surroundings = Surroundings::new(input.snapshot, &all);
+
     let mut diffs = Vec::new();
     let mut services_of_sets = BTreeSet::new();
     for sets in input.snapshot.databases() {
         let database = analysis.database(&sets);
+        let near = &surroundings.of(&sets);
         for (&old, facts) in sets.iter().zip(&database.sets) {
             let running = Running {
                 input,
                 releases,
                 old,
-                pods: input.snapshot.pods_of(&[old]),
+                near,
+                pods: near.pods_of(&[old]),
                 engine: engines::recognise(old, input.criteria.engine.as_deref()).0,
                 topology: &database.topology,
                 rows: &facts.rows,
@@ -309,6 +315,8 @@ struct Running<'a> {
     input: &'a Input<'a>,
     releases: &'a Releases<'a>,
     old: &'a Workload,
+    /// The objects of the snapshot that may concern it.
+    near: &'a Snapshot,
     pods: Vec<&'a Pod>,
     engine: &'static Engine,
     topology: &'a Topology,
@@ -386,7 +394,7 @@ impl<'a> Running<'a> {
 
     /// The Services that lead to its pods.
     fn services(&self) -> impl Iterator<Item = &'a Service> {
-        let services = self.input.snapshot.services.iter();
+        let services = self.near.services.iter();
         services.filter(|service| {
             service.selects_labels(&self.old.template.labels)
                 || self.pods.iter().any(|pod| service.selects(pod))

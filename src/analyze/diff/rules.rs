@@ -1,5 +1,9 @@
 //! The findings that `status` would have after the upgrade, and does not have now.
 
+use std::collections::BTreeSet;
+
+use itertools::Itertools;
+
 use super::services::next_labels;
 use super::{Input, Prediction, Releases};
 use crate::analyze::{Analysis, Criteria};
@@ -68,12 +72,16 @@ fn findings(snapshot: &Snapshot, criteria: &Criteria) -> Vec<(Uid, Finding)> {
 fn upgraded(input: &Input<'_>, releases: &Releases<'_>) -> Snapshot {
     let manifests = &input.manifests.objects;
     let mut snapshot = input.snapshot.clone();
+    let pods = snapshot.pods.iter_mut();
+    let mut members = pods.into_group_map_by(|pod| Some(pod.meta.controller()?.uid.clone()));
     for set in &mut snapshot.workloads {
         let Some((new, _)) = input.manifests.set(&set.meta.name) else {
             continue;
         };
-        let is_member = |meta: &Meta| meta.owners.iter().any(|owner| owner.uid == set.meta.uid);
-        for pod in snapshot.pods.iter_mut().filter(|pod| is_member(&pod.meta)) {
+        for pod in members
+            .remove(&Some(set.meta.uid.clone()))
+            .unwrap_or_default()
+        {
             pod.meta.labels = next_labels(set, new, pod);
             pod.containers.clone_from(&new.template.containers);
         }
@@ -88,18 +96,16 @@ fn upgraded(input: &Input<'_>, releases: &Releases<'_>) -> Snapshot {
         };
     }
 
-    let is_replaced = |old: &Meta, new: &mut dyn Iterator<Item = &Meta>| {
-        releases.own(old) || new.map(|new| &new.name).any(|name| *name == old.name)
-    };
-    let services = || manifests.services.iter().map(|service| &service.meta);
+    let services = manifests.services.iter().map(|one| &one.meta.name);
+    let services: BTreeSet<&String> = services.collect();
+    let pdbs: BTreeSet<&String> = manifests.pdbs.iter().map(|one| &one.meta.name).collect();
+    let is_kept =
+        |old: &Meta, new: &BTreeSet<&String>| !releases.own(old) && !new.contains(&old.name);
     snapshot
         .services
-        .retain(|old| !is_replaced(&old.meta, &mut services()));
+        .retain(|old| is_kept(&old.meta, &services));
     snapshot.services.extend(manifests.services.iter().cloned());
-    let pdbs = || manifests.pdbs.iter().map(|pdb| &pdb.meta);
-    snapshot
-        .pdbs
-        .retain(|old| !is_replaced(&old.meta, &mut pdbs()));
+    snapshot.pdbs.retain(|old| is_kept(&old.meta, &pdbs));
     snapshot.pdbs.extend(manifests.pdbs.iter().cloned());
     snapshot.sort();
     snapshot

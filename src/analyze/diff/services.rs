@@ -40,9 +40,8 @@ pub fn lost_by_rollback(snapshot: &Snapshot, old: &Workload, new: &Workload) -> 
 
 /// `new` is the next version of the StatefulSet, or the StatefulSet itself.
 pub(super) fn predict(running: &Running<'_>, new: &Workload) -> Vec<Prediction> {
-    let services = running.input.snapshot.services.iter();
+    let services = running.near.services.iter();
     services
-        .filter(|service| service.meta.namespace == new.meta.namespace)
         .filter_map(|service| predict_one(running, new, service))
         .collect()
 }

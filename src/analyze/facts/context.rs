@@ -96,6 +96,11 @@ pub(crate) struct SetContext<'a> {
     pub(crate) ordinals: Vec<OrdinalContext<'a>>,
     /// The governing Service, if it exists.
     pub(crate) service: Option<&'a Service>,
+    /// How many of the ordinals in range are ready. This and the next two are found once, because
+    /// each ordinal is judged by them.
+    pub(crate) ready: usize,
+    first_unready: Option<usize>,
+    lacks_pods: bool,
 }
 
 pub(crate) struct OrdinalContext<'a> {
@@ -226,13 +231,29 @@ impl<'a> SetContext<'a> {
             workload,
             ordinals: Vec::new(),
             service: None,
+            first_unready: None,
+            ready: 0,
+            lacks_pods: false,
         };
         context.service = index.service(context.namespace(), &workload.service);
         context.ordinals = pods
             .into_iter()
             .map(|(ordinal, pod)| context.ordinal(ordinal, pod))
             .collect();
+        for (position, ordinal) in context.ordinals.iter().enumerate() {
+            context.lacks_pods |= matches!(ordinal.state, PodState::Unknown(_));
+            match (ordinal.wanted, ordinal.is_ready()) {
+                (true, true) => context.ready += 1,
+                (true, false) => context.first_unready = context.first_unready.or(Some(position)),
+                (false, _) => {}
+            }
+        }
         context
+    }
+
+    /// The lowest ordinal in range that is not ready.
+    pub(crate) fn first_unready(&self) -> Option<&OrdinalContext<'a>> {
+        self.ordinals.get(self.first_unready?)
     }
 
     pub(crate) fn namespace(&self) -> &'a str {
@@ -246,9 +267,7 @@ impl<'a> SetContext<'a> {
 
     /// Whether a pod may exist that was not read.
     pub(crate) fn lacks_pods(&self) -> bool {
-        self.ordinals
-            .iter()
-            .any(|ordinal| matches!(ordinal.state, PodState::Unknown(_)))
+        self.lacks_pods
     }
 
     /// The pods, sorted by ordinal.

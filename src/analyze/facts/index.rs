@@ -43,9 +43,9 @@ pub(crate) struct Index<'a> {
     usable: Vec<&'a Node>,
     out_of_service: Vec<&'a Node>,
     usable_zones: BTreeSet<&'a str>,
-    pdbs: ByLabel<'a, Pdb>,
+    pdbs: ByLabel<'a, &'a Pdb>,
     services: HashMap<Name<'a>, &'a Service>,
-    services_by_label: ByLabel<'a, Service>,
+    services_by_label: ByLabel<'a, &'a Service>,
     autoscalers: Named<'a, Vec<&'a Autoscaler>>,
     endpoints: HashMap<(&'a str, &'a str, &'a str), &'a Endpoint>,
     events: HashMap<(&'a str, &'a str, &'a str), Vec<&'a Event>>,
@@ -576,14 +576,16 @@ fn endpoints(snapshot: &Snapshot) -> HashMap<(&str, &str, &str), &Endpoint> {
 
 /// Objects that select pods, by the first label of their selector: a namespace with 1,000
 /// StatefulSets has 1,000 PDBs and Services, too many to compare with every pod.
-struct ByLabel<'a, T> {
-    by_first: HashMap<(&'a str, &'a str, &'a str), Vec<&'a T>>,
+pub(super) struct ByLabel<'a, T> {
+    by_first: HashMap<(&'a str, &'a str, &'a str), Vec<T>>,
     /// Objects whose selector has no labels, by namespace.
-    others: HashMap<&'a str, Vec<&'a T>>,
+    others: HashMap<&'a str, Vec<T>>,
 }
 
-impl<'a, T> ByLabel<'a, T> {
-    fn new(objects: impl Iterator<Item = (&'a str, &'a BTreeMap<String, String>, &'a T)>) -> Self {
+impl<'a, T: Copy> ByLabel<'a, T> {
+    pub(super) fn new(
+        objects: impl Iterator<Item = (&'a str, &'a BTreeMap<String, String>, T)>,
+    ) -> Self {
         let mut found = Self {
             by_first: HashMap::new(),
             others: HashMap::new(),
@@ -601,12 +603,12 @@ impl<'a, T> ByLabel<'a, T> {
         found
     }
 
-    fn find(
+    pub(super) fn find(
         &self,
         namespace: &str,
         labels: &BTreeMap<String, String>,
-        selects: impl Fn(&T) -> bool,
-    ) -> Vec<&'a T> {
+        selects: impl Fn(T) -> bool,
+    ) -> Vec<T> {
         let by_label = labels
             .iter()
             .filter_map(|(key, value)| self.by_first.get(&(namespace, key, value)));
@@ -614,7 +616,7 @@ impl<'a, T> ByLabel<'a, T> {
             .chain(self.others.get(namespace))
             .flatten()
             .copied()
-            .filter(|object| selects(object))
+            .filter(|object| selects(*object))
             .collect()
     }
 }

@@ -24,6 +24,7 @@ pub(super) mod safety;
 pub mod scheduling;
 pub(super) mod separation;
 pub(super) mod state;
+pub mod surroundings;
 pub(super) mod unchecked;
 pub mod unused;
 pub mod upgrade;

@@ -65,15 +65,13 @@ impl<'a> Routes<'a> {
                 ..Self::default()
             };
         }
-        let pods = snapshot.pods_of(sets);
+        let pods = snapshot.pods_of(sets).into_iter();
+        let pods: BTreeMap<&str, &Pod> = pods.map(|pod| (pod.meta.name.as_str(), pod)).collect();
         let with_pod = |name: PodName| {
             let set = *sets
                 .iter()
                 .find(|set| set.ordinal_of(name.as_str()).is_some())?;
-            let pod = pods
-                .iter()
-                .find(|pod| pod.meta.name == name.0)
-                .map(|pod| (*pod).clone());
+            let pod = pods.get(name.as_str()).map(|pod| (*pod).clone());
             Some((set, pod.unwrap_or_else(|| future_pod(set, &name))))
         };
         let members: Vec<_> = members.filter_map(with_pod).collect();

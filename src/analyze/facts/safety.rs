@@ -199,11 +199,8 @@ impl SafetyCheck<'_, '_> {
     /// Whether the pod would start again: created, scheduled and ready.
     fn check_restartable(&self, ordinal: &OrdinalContext<'_>, found: &mut Vec<Objection>) {
         if self.context.workload.pod_management == PodManagement::OrderedReady && ordinal.wanted {
-            let lower = self
-                .context
-                .desired_ordinals()
-                .find(|lower| lower.ordinal < ordinal.ordinal && !lower.is_ready());
-            if let Some(lower) = lower {
+            let unready = self.context.first_unready();
+            if let Some(lower) = unready.filter(|lower| lower.ordinal < ordinal.ordinal) {
                 found.push(Rule::LowerOrdinals.transient(format!(
                     "{} is not ready: with OrderedReady, {} is not recreated until it is",
                     lower.name, ordinal.name
@@ -361,11 +358,9 @@ impl SafetyCheck<'_, '_> {
             let role = self.member(other).and_then(|member| member.role.value());
             other.state == PodState::Terminating && role.is_some_and(|role| *role != Role::Detached)
         };
-        if let Some(other) = self
-            .database
-            .ordinals()
-            .find(is_counted)
-            .filter(|_| has_quorum && role != Role::Detached)
+        if has_quorum
+            && role != Role::Detached
+            && let Some(other) = self.database.ordinals().find(is_counted)
         {
             found.push(Rule::MemberDown.transient(format!("{} is terminating", other.name)));
         }
@@ -421,10 +416,8 @@ impl SafetyCheck<'_, '_> {
     }
 
     fn count_other_ready(&self, ordinal: &OrdinalContext<'_>) -> usize {
-        self.database
-            .ordinals()
-            .filter(|other| other.wanted && other.name != ordinal.name && other.is_ready())
-            .count()
+        let ready: usize = self.database.sets.iter().map(|set| set.ready).sum();
+        ready - usize::from(ordinal.wanted && ordinal.is_ready())
     }
 
     /// The PDB in which a workload that shows no roles states how many members it needs. Its

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use crate::analyze::facts::poolers::poolers;
+use crate::analyze::facts::surroundings::around;
 use crate::analyze::report::Report;
 use crate::analyze::{AnalysedDatabase, Analysis, Criteria};
 use crate::cluster::{Cluster, Scope};
@@ -197,7 +198,7 @@ fn redacted_probes(
                 .any(|pod| output.pod_uid == pod.meta.uid)
         };
         let outputs = snapshot.probes.iter().filter(is_own);
-        let mut database = snapshot.around(&sets[0].meta.uid);
+        let mut database = around(snapshot, &sets[0].meta.uid);
         engines::redact(outputs.cloned().collect(), |outputs| {
             database.probes = outputs;
             let AnalysedDatabase { sets, topology } =
