@@ -144,6 +144,43 @@ fn the_pvc_of_a_deployment_leaves_its_node_by_the_printed_commands() {
 }
 
 #[test]
+fn a_drain_moves_only_the_workloads_that_fit_a_quota_together() {
+    let namespace = Namespace::new("shared-quota");
+    let [node, others @ ..] = ["node-1", "node-2", "node-3"].map(Node::new);
+    let cordons = others.each_ref().map(Node::cordon);
+    for name in ["first", "second"] {
+        namespace.start(&plain_set(name, 1, ""), name, 1);
+    }
+    drop(cordons);
+    let _uncordoned = node.uncordoned_at_end();
+    let quota = "create quota tight --hard persistentvolumeclaims=3";
+    namespace
+        .kubectl(&quota.split(' ').collect::<Vec<_>>())
+        .ok();
+    let until_used = |used| namespace.until_field("resourcequota/tight", "{.status.used.*}", used);
+    until_used("2");
+
+    let drain = ["drain", "node-1", "--for-good", "--yes"];
+    let partly = namespace.stateful(&drain);
+    assert_eq!(partly.code, 4, "{}", partly.combined());
+    assert!(
+        partly
+            .combined()
+            .contains("persistentvolumeclaims 4 (limit 3)")
+    );
+    assert_ne!(node_of(&namespace, "first-0").name, "node-1");
+    assert_eq!(node_of(&namespace, "second-0").name, "node-1");
+    proves("the second workload stays, and no run of it has begun");
+
+    until_used("3");
+    let refusal = namespace.stateful(&drain).combined();
+    namespace.type_line(&command_with(&refusal, "cleanup"));
+    until_used("2");
+    namespace.changes(&drain);
+    assert_ne!(node_of(&namespace, "second-0").name, "node-1");
+}
+
+#[test]
 fn a_pod_that_starts_during_the_copy_waits_and_loses_nothing() {
     let namespace = Namespace::new("meanwhile");
     namespace.apply(DEPLOYMENT);

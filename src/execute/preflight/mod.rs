@@ -73,6 +73,38 @@ pub(crate) struct Outcome {
     pub(crate) untestable: Vec<String>,
     /// The side effects that only the admitted pods show.
     pub(crate) notes: Vec<Text>,
+    pub(crate) bookings: Bookings,
+}
+
+/// What runs take from the quotas of their namespace, and give back, in their order.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Bookings(Vec<quota::Entry>);
+
+impl Bookings {
+    pub(crate) fn add(&mut self, later: &Self) {
+        self.0.extend_from_slice(&later.0);
+    }
+
+    /// The quotas that are too small for the runs of several preflights. `last` is one of them.
+    ///
+    /// # Errors
+    /// If the objects of the namespace cannot be read.
+    pub(crate) async fn obstacles(
+        &self,
+        cluster: &Cluster,
+        last: &Plan,
+    ) -> Result<Vec<Objection>, ClusterError> {
+        if self.0.is_empty() {
+            return Ok(Vec::new());
+        }
+        let objects = Objects::read(cluster, last, &[]).await?;
+        let mut outcome = Outcome::default();
+        for (problem, weight) in Box::pin(quota::check(cluster, last, &objects, &self.0)).await {
+            outcome.add(problem, weight);
+        }
+        outcome.obstacles.retain(|one| one.rule == Rule::Quota);
+        Ok(outcome.obstacles)
+    }
 }
 
 /// The result of a check that has not passed.
@@ -217,6 +249,7 @@ impl Preflight<'_> {
         for (problem, weight) in lack_of_quota.into_iter().chain(lack_of_room) {
             outcome.add(problem, weight);
         }
+        outcome.bookings = Bookings(entries);
         if let Some(journals) = self.journals {
             for problem in quota::check_journals(journals, self.runs).await {
                 outcome.add(problem, Weight::Required);

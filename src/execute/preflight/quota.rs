@@ -28,7 +28,7 @@ use crate::phrase::{CommandLine, few, kubectl, list, text};
 use crate::plan::Plan;
 
 /// A line of the ledger.
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 pub(super) enum Entry {
     /// An object is created, unless one of its name exists.
     Create {

@@ -4,7 +4,7 @@ use itertools::Itertools;
 
 use super::Runner;
 use crate::cluster::ClusterError;
-use crate::execute::preflight::{Outcome, Preflight, Remaining, lack_of};
+use crate::execute::preflight::{Bookings, Outcome, Preflight, Remaining, lack_of};
 use crate::failure::{Failure, FailureKind, LOCAL_HINT};
 use crate::journal::Journals;
 use crate::model::{Accepted, Objection, Overrides, Rule};
@@ -22,6 +22,7 @@ pub(crate) struct Clearance {
     pub(crate) notes: Vec<Text>,
     /// The obstacles among them.
     pub(super) warnings: Vec<Objection>,
+    pub(crate) bookings: Bookings,
 }
 
 impl Clearance {
@@ -81,6 +82,7 @@ impl Runner<'_> {
             accepted,
             notes,
             warnings: outcome.warnings,
+            bookings: outcome.bookings,
         })
     }
 

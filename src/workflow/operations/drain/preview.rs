@@ -1,12 +1,13 @@
 //! Plans for all databases on the node, before anything changes.
 
 use futures_util::stream::{self, StreamExt};
+use itertools::Itertools;
 
 use super::super::member::Member;
 use super::super::promotion::Promotion;
 use super::{MAX_CONCURRENT_DATABASES, NodeDrain};
 use crate::cluster::Scope;
-use crate::execute::preflight::Remaining;
+use crate::execute::preflight::{Bookings, Remaining};
 use crate::failure::{Failure, FailureKind};
 use crate::journal::Journals;
 use crate::model::{Objection, Rule, Snapshot, Workload};
@@ -16,6 +17,20 @@ use crate::planner::Migrate;
 use crate::planner::drain::{self as planner, Departure, Drain, Way, departures};
 use crate::view::drain::{Database, Outline};
 use crate::workflow::reader::Reader;
+
+/// A database whose runs have passed their own preflights, and are not in its `plans` yet.
+struct Preview {
+    database: Database,
+    leaving: Vec<Leaving>,
+}
+
+/// The runs of one member.
+struct Leaving {
+    /// Its position among the members of its database.
+    position: usize,
+    plans: Vec<Plan>,
+    bookings: Bookings,
+}
 
 impl<'a> NodeDrain<'a> {
     /// Plans for all databases on the node; also returns a StatefulSet of each.
@@ -32,8 +47,19 @@ impl<'a> NodeDrain<'a> {
         let previews = stream::iter(&sets)
             .map(|set| Box::pin(self.preview(set)))
             .buffered(MAX_CONCURRENT_DATABASES);
-        let previews = previews.collect::<Vec<_>>().await;
-        let databases = self.isolate_failures(snapshot, &sets, previews)?;
+        let mut previews = previews.collect::<Vec<_>>().await;
+        if self.stored.for_good {
+            let planned = previews.iter_mut().flatten();
+            let by_namespace = planned.into_group_map_by(|one| one.database.namespace.clone());
+            for mut neighbours in by_namespace.into_values() {
+                Box::pin(self.share_quotas(&mut neighbours)).await?;
+            }
+        }
+        let mut finished = Vec::new();
+        for preview in previews {
+            finished.push(async { self.with_plans(preview?).await }.await);
+        }
+        let databases = self.isolate_failures(snapshot, &sets, finished)?;
         let node = self.stored.node.clone();
         let cluster = Some(runner.cluster.display().clone());
         Ok((
@@ -49,6 +75,54 @@ impl<'a> NodeDrain<'a> {
                 databases,
             },
         ))
+    }
+
+    /// Each migration keeps its old volume, and so leaves less of a quota to the next one. From the
+    /// first member that does not fit, all others of the namespace stay.
+    async fn share_quotas(&self, previews: &mut [&mut Preview]) -> Result<(), Failure> {
+        let cluster = self.runner.cluster;
+        let leaving: Vec<&Leaving> = previews.iter().flat_map(|one| &one.leaving).collect();
+        let mut booked = Bookings::default();
+        let (mut fitting, mut obstacles) = (0, Vec::new());
+        for (position, member) in leaving.iter().enumerate() {
+            booked.add(&member.bookings);
+            if position > 0
+                && let Some(plan) = member.plans.last()
+            {
+                // Those of the last member have the limits that let all of them leave.
+                obstacles = booked.obstacles(cluster, plan).await?;
+            }
+            if obstacles.is_empty() && fitting == position {
+                fitting += 1;
+            }
+        }
+        if obstacles.is_empty() {
+            return Ok(());
+        }
+
+        for preview in previews {
+            let own = fitting.min(preview.leaving.len());
+            fitting -= own;
+            for staying in preview.leaving.split_off(own) {
+                let member = &mut preview.database.members[staying.position];
+                member.objections.clone_from(&obstacles);
+            }
+        }
+        Ok(())
+    }
+
+    async fn with_plans(&self, preview: Preview) -> Result<Database, Failure> {
+        let leaving = preview.leaving.into_iter();
+        let mut plans: Vec<Plan> = leaving.flat_map(|member| member.plans).collect();
+        if let Some(first) = plans.first()
+            && let Some(snapshots) = self.runner.plan_snapshots(first).await?
+        {
+            plans.insert(0, snapshots);
+        }
+        Ok(Database {
+            plans,
+            ..preview.database
+        })
     }
 
     /// The members of a database that cannot be planned stay, and the other databases are drained.
@@ -88,20 +162,21 @@ impl<'a> NodeDrain<'a> {
     }
 
     /// Plans the runs of one database. A member with a run that would be refused stays.
-    async fn preview(&self, set: &Workload) -> Result<Database, Failure> {
+    async fn preview(&self, set: &Workload) -> Result<Preview, Failure> {
         let runner = self.runner;
         let reader = self.reader(set);
         let request = self.request(runner.settings.overrides());
         let snapshot = reader.read().await?;
         let mut members = departures(&reader.any_situation(&snapshot)?, &request);
 
-        let mut plans = Vec::new();
+        let mut leaving = Vec::new();
         let mut journals = runner.journals(WorkloadRef::of(set)).await;
         journals.include(snapshot.workloads.iter().map(WorkloadRef::of));
         let unfinished = runner.ensure_no_unfinished_run(&journals, None).await.err();
-        for departure in members
+        for (position, departure) in members
             .iter_mut()
-            .filter(|member| member.way != Way::Stopped)
+            .enumerate()
+            .filter(|(_, member)| member.way != Way::Stopped)
         {
             let planned = match &unfinished {
                 Some(failure) => Err(failure.clone()),
@@ -112,7 +187,11 @@ impl<'a> NodeDrain<'a> {
                 None => continue,
             };
             match planned {
-                Ok(own) => plans.extend(own),
+                Ok((plans, bookings)) => leaving.push(Leaving {
+                    position,
+                    plans,
+                    bookings,
+                }),
                 // Journals that cannot be listed block only their database, too.
                 Err(failure)
                     if unfinished.is_some()
@@ -124,17 +203,13 @@ impl<'a> NodeDrain<'a> {
             }
         }
 
-        if let Some(first) = plans.first()
-            && let Some(snapshots) = runner.plan_snapshots(first).await?
-        {
-            plans.insert(0, snapshots);
-        }
-        Ok(Database {
+        let database = Database {
             namespace: set.meta.namespace.clone(),
             name: set.database_name().to_owned(),
             members,
-            plans,
-        })
+            plans: Vec::new(),
+        };
+        Ok(Preview { database, leaving })
     }
 
     /// The plans for a member, if they pass the preflight together with the cordon.
@@ -145,7 +220,7 @@ impl<'a> NodeDrain<'a> {
         departure: &Departure,
         request: &Drain,
         journals: &Journals<'_>,
-    ) -> Result<Vec<Plan>, Failure> {
+    ) -> Result<(Vec<Plan>, Bookings), Failure> {
         let runner = self.runner;
         let plans = Box::pin(self.plans(reader, snapshot, departure, request)).await?;
         let cordon = self.plan_cordon(reader, snapshot)?;
@@ -159,7 +234,8 @@ impl<'a> NodeDrain<'a> {
                 .status(&text!("{}: {}", departure.member, note));
         }
         let cleared = |plan: Plan| plan.accepting(clearance.accepted.clone());
-        Ok(plans.into_iter().map(cleared).collect())
+        let plans = plans.into_iter().map(cleared).collect();
+        Ok((plans, clearance.bookings))
     }
 
     pub(super) fn reader(&self, set: &Workload) -> Reader<'a> {
