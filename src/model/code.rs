@@ -424,6 +424,8 @@ pub enum Variant {
     OutsideNamespace,
     /// The only data node cannot hold the replicas of its shards.
     OnlyNode,
+    /// The only copy of some data has a replica, which is down.
+    ReplicaDown,
     /// A member has founded a cluster instead of joining the others.
     Founder,
     /// A member has done so with an empty volume, and the others still list its former self.

@@ -315,6 +315,9 @@ impl<'s, 'a> Causes<'s, 'a> {
             | Code::SentinelQuorum
             | Code::SentinelStale
             | Code::MemberDown => one(self.any(NETWORK)).or_else(|| self.of_down_members()),
+            Code::SingleCopy if finding.variant == Some(Variant::ReplicaDown) => {
+                self.of_down_members()
+            }
             Code::PdbBlocks if finding.suspect.is_some() => self.of_down_members(),
             // No member is safe to restart meanwhile.
             Code::OnDeletePending => {

@@ -571,26 +571,42 @@ fn failing_nodes(view: &ClusterView<'_>) -> Vec<Finding> {
     reports.map(to_finding).collect()
 }
 
-/// Masters without a replica.
-fn masters_without_replica(workload: &Workload, view: &ClusterView<'_>) -> Option<Finding> {
-    let has_replica = |id: &String| {
-        view.nodes.values().any(|entry| {
-            entry.node.master.as_ref() == Some(id)
-                && (entry.failure_reporters.is_empty()
-                    || view
-                        .probed_pod(entry)
-                        .is_some_and(|probed| probed.server.is_ok()))
+/// Masters without a replica that is up: first those that have none at all.
+fn masters_without_replica(workload: &Workload, view: &ClusterView<'_>) -> Vec<Finding> {
+    if view.nodes.len() < 2 {
+        return Vec::new();
+    }
+    let (mut alone, mut left_alone) = (Vec::new(), Vec::new());
+    for master in view.serving_masters() {
+        let mut replicas = view.nodes.values().collect::<Vec<_>>();
+        replicas.retain(|entry| entry.node.master.as_ref() == Some(&master.node.id));
+        let has_one_up = replicas.iter().any(|entry| {
+            let probed = view.probed_pod(entry);
+            entry.failure_reporters.is_empty() || probed.is_some_and(|one| one.server.is_ok())
+        });
+        if replicas.is_empty() {
+            alone.push(view.display_name(master));
+        } else if !has_one_up {
+            left_alone.push(view.display_name(master));
+        }
+    }
+
+    let why = "their slots are unavailable while they are down, and there is no copy of their data";
+    let groups = [
+        (alone, "has no replica", None),
+        (
+            left_alone,
+            "has no replica that is up",
+            Some(Variant::ReplicaDown),
+        ),
+    ];
+    let found = groups.into_iter().filter(|(names, ..)| !names.is_empty());
+    found
+        .map(|(names, predicate, variant)| {
+            let finding = Finding::single_copy(workload, ("master", "masters"), &names, predicate);
+            finding.why(why).variant(variant)
         })
-    };
-    let alone = view
-        .serving_masters()
-        .filter(|entry| !has_replica(&entry.node.id));
-    let names: Vec<String> = alone.map(|entry| view.display_name(entry)).collect();
-    (!names.is_empty() && view.nodes.len() > 1).then(|| {
-        let why =
-            "their slots are unavailable while they are down, and there is no copy of their data";
-        Finding::single_copy(workload, ("master", "masters"), &names, "has no replica").why(why)
-    })
+        .collect()
 }
 
 /// A node outside the cluster.

@@ -530,7 +530,7 @@ fn a_shard_whose_copies_share_a_node_is_found() {
 fn cluster_problems_are_found() {
     let topology = scene("failing", &SHARD[..5]);
     let message = "pod/shard-5 is marked as failing by shard-0, shard-1, shard-2 and 2 more";
-    let single = "master shard-1 of statefulset/db has no replica";
+    let single = "master shard-1 of statefulset/db has no replica that is up";
     assert_eq!(
         findings_of(&topology),
         [

@@ -61,8 +61,9 @@ impl Runs for Tasks<'_> {
             return Ok(Next::Done);
         }
         let snapshot = unless_interrupted(interrupt, self.reader.read()).await?;
-        let decision = tasks::next(&self.reader.situation(&snapshot)?, &self.queue);
-        let Next::Run((task, later)) = self.runner.follow(decision)? else {
+        let situation = &self.reader.situation(&snapshot)?;
+        let decision = tasks::next(situation, &self.queue);
+        let Next::Run((task, later)) = self.runner.follow(decision, situation)? else {
             return Ok(Next::Done);
         };
 

@@ -15,6 +15,7 @@ use crate::journal::{JournalLocation, Journals};
 use crate::model::Rule;
 use crate::phrase::{Text, text};
 use crate::plan::{Approved, Plan};
+use crate::planner::Situation;
 use crate::planner::sequences::Decision;
 use crate::terminal::{Progress, Ui};
 use crate::workflow::hints::resume_hint;
@@ -122,14 +123,18 @@ impl Runner<'_> {
     }
 
     /// Turns the decision of the planner into that of the driver.
-    pub(crate) fn follow<T>(&self, decision: Decision<T>) -> Result<Next<T>, Failure> {
+    pub(crate) fn follow<T>(
+        &self,
+        decision: Decision<T>,
+        situation: &Situation<'_>,
+    ) -> Result<Next<T>, Failure> {
         match decision {
             Decision::Run(action) => Ok(Next::Run(action)),
             Decision::Wait(refusal, timeout) => Ok(Next::Wait {
-                refusal: self.refusal_failure(&refusal),
+                refusal: self.refused(refusal, situation),
                 timeout,
             }),
-            Decision::Refuse(refusal) => Err(self.refusal_failure(&refusal)),
+            Decision::Refuse(refusal) => Err(self.refused(refusal, situation)),
             Decision::Unconfirmed(why) => Err(Failure::refused(why)),
             Decision::Done => Ok(Next::Done),
         }

@@ -8,10 +8,11 @@ use crate::journal::{JournalError, Journals};
 use crate::model::{HELPER_LABEL, HOLD_FINALIZER};
 use crate::phrase::{CommandLine, Text, ToText, kubectl, text};
 use crate::plan::{
-    DowntimeStage, Effect, Goal, JournalEvent, OnFailure, Progress, RequiredReads, Resized, Run,
-    Stage, WorkloadRef,
+    DowntimeStage, Effect, Goal, JournalEvent, OnFailure, Plan, Progress, RequiredReads, Resized,
+    Run, Stage, WorkloadRef,
 };
 use crate::planner::InEffect;
+use crate::suggestions::check_advice;
 use crate::view::plan;
 use crate::workflow::hints::{release_hint, status_hint, with_recovery_hints};
 
@@ -160,7 +161,7 @@ impl Runner<'_> {
             );
             return Err(Failure::new(kind, text).hint(text!("{} shows the state", status)));
         }
-        let failure = Failure::new(
+        let mut failure = Failure::new(
             kind,
             text!(
                 "{} is done, but a member has not rejoined: {}",
@@ -168,15 +169,24 @@ impl Runner<'_> {
                 message
             ),
         );
-        let rebuild = rejoining.map(|pod| {
+        if let Some(pod) = rejoining {
             let rebuild = kubectl("stateful rebuild {} -n {}", &[pod, &set.namespace]);
-            text!("give {pod} a new volume, and keep the old one: {}", rebuild)
-        });
-        let failure = match rebuild {
-            Some(hint) => failure.hint(hint),
-            None => failure,
-        };
+            let hint = text!("give {pod} a new volume, and keep the old one: {}", rebuild);
+            failure = failure.hint(Box::pin(self.planned(hint, &run.plan)).await);
+        }
         Err(failure.hint(text!("{} shows its state", status)))
+    }
+
+    /// Plans the command of a hint for the present state, if that can be read.
+    async fn planned(&self, hint: Text, plan: &Plan) -> Text {
+        let reader = self.reader_of(plan);
+        let Ok(snapshot) = reader.read().await else {
+            return hint;
+        };
+        match reader.situation(&snapshot) {
+            Ok(situation) => check_advice(&situation, &hint, &[]),
+            Err(_) => hint,
+        }
     }
 
     pub(super) async fn awaits_lost_replica(&self, run: &Run) -> bool {

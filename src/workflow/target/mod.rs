@@ -191,10 +191,16 @@ async fn resolve(
         return Ok((databases, member));
     }
 
-    if name.claim().is_some() {
+    if let Some(claim) = name.claim() {
         let message = format!("{} belongs to no member of a StatefulSet", name.word);
-        let hint = "`migrate` can move such a PVC, also to another --size or --storage-class, and \
-                    `adopt` can give it to a member";
+        let namespace = context.namespaces.one(cluster)?;
+        let hint = text!(
+            "to see how it would move, also with another --size or --storage-class: {}",
+            kubectl(
+                "stateful migrate pvc/{} -n {} --dry-run",
+                &[&claim, &namespace]
+            )
+        );
         return Err(Failure::new(FailureKind::Usage, message).hint(hint));
     }
 

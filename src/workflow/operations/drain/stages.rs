@@ -125,8 +125,9 @@ impl<'a> Confirmed<'a> {
         let command = self.command;
         let reader = &command.reader(self.set);
         let snapshot = &reader.read().await?;
-        let decision = sequence::next(&reader.situation(snapshot)?, &self.request, self.stage);
-        let plan = match command.runner.follow(decision)? {
+        let situation = &reader.situation(snapshot)?;
+        let decision = sequence::next(situation, &self.request, self.stage);
+        let plan = match command.runner.follow(decision, situation)? {
             Next::Run(Action::Cordon) => command.plan_cordon(reader, snapshot)?,
             Next::Run(Action::Leave(member)) => {
                 let plans =

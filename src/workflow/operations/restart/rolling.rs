@@ -326,9 +326,9 @@ impl Runs for Confirmed<'_> {
 
         let rolling = &self.rolling;
         let snapshot = &self.snapshot;
-        let decision =
-            sequences::rolling::next(&reader.situation(snapshot)?, &rolling.restart, &self.shown);
-        let (action, position) = match runner.follow(decision)? {
+        let situation = &reader.situation(snapshot)?;
+        let decision = sequences::rolling::next(situation, &rolling.restart, &self.shown);
+        let (action, position) = match runner.follow(decision, situation)? {
             Next::Run(chosen) => chosen,
             Next::Wait { refusal, timeout } => return Ok(Next::Wait { refusal, timeout }),
             Next::Done => return Ok(Next::Done),
