@@ -26,12 +26,13 @@ with_timeout "$probe_seconds" sh -c 'eval "unset script; $script"' "$0"
 echo "$1$?"; echo "$1" >&2
 command -v sleep >/dev/null && probe_seconds=$(with_timeout "$3" next_line) || exit 0; done"#;
 
-/// Follows a function `load`, which reads a script. Runs the first one in this shell, and keeps `$2`
-/// more. Then it runs the one whose number is on the next line, until none comes for `$3` seconds.
-/// PostgreSQL may take another exit code than 0 for a crash.
+/// Follows a function `load`, which reads a script. Runs the first one in this shell, and keeps
+/// `$2` more. Then it runs the one whose number is on the next line, until none comes for `$3`
+/// seconds. PostgreSQL may take another exit code than 0 for a crash.
 const WAITER: &str = r#"delimiter=$1 last=$2 idle_seconds=$3 number=0
 next_line() { read -r line && echo "$line"; }
-while [ "$number" -le "$last" ]; do load; eval "script_$number=\$script"; number=$((number + 1)); done
+while [ "$number" -le "$last" ]; do
+load; eval "script_$number=\$script"; number=$((number + 1)); done
 eval "$script_0"
 while echo "$delimiter$?"; do
 echo "$delimiter" >&2
@@ -123,9 +124,9 @@ impl<'a> Script<'a> {
         Self::argv(&format!(r#"{LOADER}; eval "$script""#), &[])
     }
 
-    /// Reads an opening script and `count` more, and runs the opening one. Each further line has the
-    /// number of a script to run. Each time, both streams end as in [`Self::repeating_command`]. It
-    /// ends after `idle_seconds` without input.
+    /// Reads an opening script and `count` more, and runs the opening one. Each further line has
+    /// the number of a script to run. Each time, both streams end as in
+    /// [`Self::repeating_command`]. It ends after `idle_seconds` without input.
     pub fn waiting_command(delimiter: &str, count: usize, idle_seconds: u64) -> Vec<String> {
         Self::assemble(
             &[Self::WITH_TIMEOUT, "load() {", LOADER, "}", WAITER],

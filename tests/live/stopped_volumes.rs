@@ -88,6 +88,15 @@ fn the_pvc_of_a_deployment_leaves_its_node_by_the_printed_commands() {
     let preview = namespace.type_line(&command_with(&not_found, "migrate pvc/board"));
     assert!(preview.contains("must be stopped first"), "{preview}");
 
+    for (line, flag) in [
+        ("restart pvc/board", ""),
+        ("resize pvc/board --size 128Mi", " --dry-run"),
+    ] {
+        let refused = namespace.stateful(&line.split(' ').collect::<Vec<_>>());
+        let hinted = command_with(&refused.stderr, "migrate pvc/board") + flag;
+        assert!(namespace.type_line(&hinted).contains("stopped first"));
+    }
+
     let refusal = namespace.stateful(&["migrate", "pvc/board", "--yes"]);
     assert_eq!(refusal.code, 4, "{}", refusal.combined());
     let line = command_with(&refusal.stderr, "migrate pvc/board");

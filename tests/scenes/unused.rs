@@ -88,11 +88,6 @@ fn only_migrate_and_the_commands_around_it_take_a_pvc_without_a_member() {
 
     let refused = scene.run(&["restart", "pvc/uploads"]).expect_exit(2);
     assert!(refused.contains("belongs to no member"), "{refused:?}");
-    let hint = "stateful migrate pvc/uploads -n shop --dry-run";
-    assert!(refused.contains(hint), "{refused:?}");
-    scene
-        .run(&hint.split(' ').collect::<Vec<_>>()[1..])
-        .expect_exit(0);
     let refused = scene
         .run(&["migrate", "pvc/missing", "--yes"])
         .expect_exit(4);

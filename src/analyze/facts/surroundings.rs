@@ -182,7 +182,7 @@ impl<'a> Surroundings<'a> {
         let volumes = snapshot.volumes.iter();
         Self {
             snapshot,
-            unbound_volumes: volumes.positions(|one| one.was_unbound()).collect(),
+            unbound_volumes: volumes.positions(Volume::was_unbound).collect(),
             claims: ByName::new(&snapshot.claims, claims, |one| Some(name(&one.meta))),
             volumes: ByName::new(&snapshot.volumes, claims, |one| {
                 let claim = one.claim.as_ref()?;
@@ -204,7 +204,7 @@ impl<'a> Surroundings<'a> {
                 (snapshot, wanted),
                 &snapshot.services,
                 |service| (&service.meta, &service.selector),
-                |service, labels| service.selects_labels(labels),
+                Service::selects_labels,
             ),
             pdbs: Selecting::new(
                 (snapshot, wanted),

@@ -1,7 +1,7 @@
 //! `cleanup`
 
 use crate::cli::flags::{ChangeFlags, EngineFlags};
-use crate::failure::{Failure, FailureKind};
+use crate::failure::Failure;
 use crate::workflow::context::Context;
 use crate::workflow::operations::cleanup;
 use crate::workflow::runner;
@@ -20,7 +20,11 @@ use crate::workflow::target::Name;
   kubectl stateful cleanup -A --dry-run")]
 pub(in crate::cli) struct Args {
     /// The database, a StatefulSet, one of its pods, or pvc/NAME
-    #[arg(value_name = "NAME|POD", num_args = 1..=2)]
+    #[arg(
+        value_name = "NAME|POD",
+        num_args = 1..=2,
+        required_unless_present_any = ["all", "all_namespaces"]
+    )]
     names: Vec<String>,
     /// All StatefulSets and PVCs of the namespace; -A implies it
     #[arg(long, conflicts_with = "names")]
@@ -32,10 +36,6 @@ pub(in crate::cli) struct Args {
 }
 
 pub(super) async fn run(args: Args, context: &Context) -> Result<(), Failure> {
-    if args.names.is_empty() && !args.all && !context.namespaces.is_all {
-        let message = "name a database, a pod or pvc/NAME, or pass --all for the whole namespace";
-        return Err(Failure::new(FailureKind::Usage, message));
-    }
     let settings = args.change.settings(args.engine.queries());
     runner::start(context, &settings, async |runner| {
         if args.names.is_empty() {

@@ -43,23 +43,18 @@ fn every_flag_is_honoured_or_refused_by_every_method() {
 
 #[test]
 fn an_order_that_the_engine_cannot_take_is_refused() {
-    for (engine, to, always) in [("mariadb", "db-1", "yes"), ("patroni", "pg-2", "refused")] {
+    for (engine, to, effect) in [("mariadb", "db-1", "yes"), ("patroni", "pg-2", "refused")] {
         let mut case = Case::new(&healthy(engine), Some(to)).with_write_service();
         case.plan().expect("a plan without flags");
-        case.request.path = SwitchoverPath::Safe;
-        assert_eq!(
-            case.changes_plan("--wait-for-restart", |plan| plan
-                .summary
-                .clients
-                .contains("a few seconds")),
-            always,
-            "{engine}"
-        );
-        assert_eq!(
-            wait_for_restart(case, SwitchoverPath::Fast, "never"),
-            "refused",
-            "{engine}"
-        );
+        for (path, pause) in [
+            (SwitchoverPath::Safe, "a few seconds"),
+            (SwitchoverPath::Fast, "about a second"),
+        ] {
+            case.request.path = path;
+            let has_pause = |plan: &Plan| plan.summary.clients.contains(pause);
+            let found = case.changes_plan("--wait-for-restart", has_pause);
+            assert_eq!(found, effect, "{engine}");
+        }
     }
 }
 

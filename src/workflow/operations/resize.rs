@@ -5,7 +5,7 @@ use super::restart;
 use crate::execute::effects::resize::container_sizes;
 use crate::failure::{Failure, FailureKind};
 use crate::model::{Overrides, Workload};
-use crate::phrase::alternatives;
+use crate::phrase::{alternatives, kubectl, quantity, text};
 use crate::plan::{Resources, RestartKind, StorageChange, Timeout, VolumeChange, WorkloadRef};
 use crate::planner::{ContainerResize, resize_containers};
 use crate::workflow::runner::Runner;
@@ -63,7 +63,19 @@ pub(crate) async fn volumes(
     volumes: &NewVolumes,
     restart_after: Timeout,
 ) -> Result<(), Failure> {
-    let target = runner.find(name, Wanted::Database).await?;
+    let found = runner.find(name, Wanted::Database).await;
+    if let (Err(failure), Some(claim), Some(bytes)) = (&found, name.claim(), volumes.bytes)
+        && failure.message.without_flags() == name.without_member()
+    {
+        let namespace = runner.context.namespaces.one(runner.cluster)?;
+        let migrate = kubectl(
+            "stateful migrate pvc/{} --size {} -n {}",
+            &[&claim, &quantity(bytes), &namespace],
+        );
+        let failure = Failure::new(FailureKind::Usage, name.without_member());
+        return Err(failure.hint(text!("copy it to a volume of that size: {}", migrate)));
+    }
+    let target = found?;
     let storage = StorageChange {
         restart_after,
         ..volumes.change(target.set()?)?

@@ -192,7 +192,7 @@ async fn resolve(
     }
 
     if let Some(claim) = name.claim() {
-        let message = format!("{} belongs to no member of a StatefulSet", name.word);
+        let message = name.without_member();
         let namespace = context.namespaces.one(cluster)?;
         let hint = text!(
             "to see how it would move, also with another --size or --storage-class: {}",

@@ -139,6 +139,11 @@ impl Name {
         (self.kind == Some(Kind::Claim)).then_some(self.name.as_str())
     }
 
+    /// The error for a PVC that no member has.
+    pub(crate) fn without_member(&self) -> String {
+        format!("{} belongs to no member of a StatefulSet", self.word)
+    }
+
     /// Whether its form alone shows that it names a member.
     pub(crate) fn is_member(&self) -> bool {
         matches!(self.kind, Some(Kind::Pod | Kind::Claim)) || self.ordinal.is_some()

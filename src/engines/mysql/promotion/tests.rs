@@ -3,7 +3,7 @@ use super::super::{MYSQL, server};
 use super::METHODS;
 use crate::engine_api::{
     FailedPrimary, FailoverDetails, MemberServer, PlanPromotion, ProbeAnswers, Promotion,
-    PromotionRequest, RepairRequest, SwitchoverDetails, SwitchoverPath,
+    PromotionRequest, Redirect, RepairRequest, SwitchoverDetails, SwitchoverPath,
 };
 use crate::engines::tests::helper_task;
 use crate::engines::tests::{allow_running, probe_stdout, recorded};
@@ -88,50 +88,71 @@ fn objections<Details>(promotion: &Promotion<Details>) -> Vec<(&'static str, &st
 
 #[test]
 fn a_replica_is_promoted_after_the_old_primary_is_fenced_and_replicates_from_it() {
-    for folder in BOTH {
-        let promotion = promotion(folder, "healthy");
-        assert_eq!(objections(&promotion), [], "{folder}");
-        let (fencing, promoting) = promotion.promote.split_at(3);
-        let parts = [&promotion.before, fencing, promoting, &promotion.after];
-        let descriptions = parts.map(|steps| {
-            steps
-                .iter()
-                .map(|step| step.effect.to_string())
-                .collect::<Vec<_>>()
-        });
-        assert_eq!(
-            descriptions[0],
-            ["check that db-0 can connect to db-1 as its replica"]
-        );
-        let fence = [
-            "make db-0 read-only and disconnect its clients",
-            "wait for db-1 to apply all transactions of db-0",
-            "make db-0 replicate from db-1",
-        ];
-        assert_eq!(descriptions[1], fence);
-        assert_eq!(
-            (descriptions[2].clone(), descriptions[3].clone()),
-            (
-                vec!["promote db-1".to_owned()],
-                vec![
-                    "disconnect the remaining clients of db-0".to_owned(),
-                    "make db-2 replicate from db-1".to_owned()
-                ]
-            )
-        );
-        assert!(matches!(promoting[0].undo, Undo::PointOfNoReturn { .. }));
-        let required = promoting[0].requires.iter().map(ToString::to_string);
-        assert_eq!(
-            required.collect::<Vec<_>>(),
-            [
-                "db-0 is read-only for all users",
-                "db-1 has all transactions of db-0",
-                "db-0 is read-only",
-                "db-0 replicates from db-1"
+    let promotion = promotion(MY, "healthy");
+    assert_eq!(objections(&promotion), []);
+    let (fencing, promoting) = promotion.promote.split_at(3);
+    let parts = [&promotion.before, fencing, promoting, &promotion.after];
+    let descriptions = parts.map(|steps| {
+        steps
+            .iter()
+            .map(|step| step.effect.to_string())
+            .collect::<Vec<_>>()
+    });
+    assert_eq!(
+        descriptions[0],
+        ["check that db-0 can connect to db-1 as its replica"]
+    );
+    let fence = [
+        "make db-0 read-only and disconnect its clients",
+        "wait for db-1 to apply all transactions of db-0",
+        "make db-0 replicate from db-1",
+    ];
+    assert_eq!(descriptions[1], fence);
+    assert_eq!(
+        (descriptions[2].clone(), descriptions[3].clone()),
+        (
+            vec!["promote db-1".to_owned()],
+            vec![
+                "disconnect the remaining clients of db-0".to_owned(),
+                "make db-2 replicate from db-1".to_owned()
             ]
-        );
-        assert!(fencing.iter().all(|step| !step.undo.is_final()));
-    }
+        )
+    );
+    assert!(matches!(promoting[0].undo, Undo::PointOfNoReturn { .. }));
+    let required = promoting[0].requires.iter().map(ToString::to_string);
+    assert_eq!(
+        required.collect::<Vec<_>>(),
+        [
+            "db-0 is read-only for all users",
+            "db-1 has all transactions of db-0",
+            "db-0 is read-only",
+            "db-0 replicates from db-1"
+        ]
+    );
+    assert!(fencing.iter().all(|step| !step.undo.is_final()));
+}
+
+#[test]
+fn mariadb_is_promoted_without_a_probe_once_its_old_primary_confirms_the_fence() {
+    let promotion = promotion(MARIA, "healthy");
+    assert_eq!(objections(&promotion), []);
+    assert_eq!(promotion.details.redirect, Redirect::AfterPromotion);
+    let steps = &promotion.promote;
+    let descriptions: Vec<_> = steps.iter().map(|step| step.effect.to_string()).collect();
+    assert_eq!(
+        descriptions,
+        [
+            "make db-0 read-only, and wait for db-1 to apply all its transactions",
+            "make db-0 replicate from db-1",
+            "check that writes on db-0 have stopped, and that db-1 has them all",
+            "promote db-1"
+        ]
+    );
+    assert_eq!(
+        steps[2].ensures[0].to_string(),
+        "db-0 is read-only for all users"
+    );
+    assert_eq!(steps[3].requires, []);
 }
 
 #[test]
