@@ -87,11 +87,11 @@ fn a_client_that_bypasses_the_fence_of_mariadb_stops_the_switchover() {
     let write = "START TRANSACTION READ WRITE; INSERT INTO written VALUES (${EPOCHREALTIME/./}); \
                  COMMIT; DO SLEEP(0.01);";
     let session = format!("for _ in {{1..50}}; do echo \"{write}\"; done | {ROOT} -h maria-rw");
-    let script = format!("(until [ -e /tmp/end ]; do {session}; done) </dev/null &>/dev/null &");
+    let script = format!("(until [ -e /tmp/off ]; do {session}; done) </dev/null &>/dev/null &");
     output(&db, "client", &script);
 
     let stopped = db.try_run("promote SET --to 1 --allow split-brain");
-    output(&db, "client", "touch /tmp/end");
+    output(&db, "client", "touch /tmp/off");
     assert!(stopped.stderr.contains("still writing"), "{stopped:?}");
     assert_eq!(db.assert_healthy("the rollback"), db.pod(0));
 }
