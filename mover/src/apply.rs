@@ -1,12 +1,13 @@
 //! Writes received blocks. Nothing is written beyond the file size in the listing.
 
 use std::collections::HashSet;
+use std::num::NonZeroU64;
 use std::ops::Range;
 use std::os::fd::OwnedFd;
 use std::sync::PoisonError;
 use std::sync::atomic::Ordering;
 
-use rustix::fs::{FallocateFlags, OFlags};
+use rustix::fs::{Advice, FallocateFlags, OFlags};
 use rustix::io::Errno;
 
 use super::block::{self, BlockReader, SIZE};
@@ -17,6 +18,9 @@ use super::frame::Frame;
 use super::listing::Listing;
 use super::root::Root;
 use super::session::Session;
+
+/// 8 MiB.
+const WRITE_BEHIND_BLOCKS: u32 = 64;
 
 /// The file written last. The next block usually belongs to it, too.
 struct OpenFile {
@@ -43,6 +47,7 @@ pub(super) fn serve(channel: &mut Channel, session: &Session) -> Result<(), Faul
                 touched.insert(file);
                 let open = open_cached(&mut open, &root, listing, file)?;
                 write(open, index, &parts, bytes)?;
+                write_behind(open, index);
                 session
                     .written
                     .fetch_add(bytes.len() as u64, Ordering::Relaxed);
@@ -127,6 +132,18 @@ fn write(open: &OpenFile, index: u32, parts: &[Range<u32>], bytes: &[u8]) -> Res
         return Err(out_of_bounds(open));
     }
     clear(open, start + u64::from(at), length - at)
+}
+
+/// Lets the disk write while more blocks arrive; the kernel alone would wait for the final sync.
+/// The advice starts the writing of dirty pages, and frees those that are clean by then. That sync
+/// reports any error of the disk.
+fn write_behind(open: &OpenFile, index: u32) {
+    let end = index + 1;
+    if end.is_multiple_of(WRITE_BEHIND_BLOCKS) {
+        let start = block::offset(index - index % block::UNIT);
+        let length = NonZeroU64::new(block::offset(end) - start);
+        let _ = rustix::fs::fadvise(&open.file, start, length, Advice::DontNeed);
+    }
 }
 
 fn pwrite(file: &OwnedFd, bytes: &[u8], offset: u64) -> Result<(), Errno> {

@@ -65,6 +65,8 @@ mod metadata;
 #[cfg(target_os = "linux")]
 mod owners;
 #[cfg(target_os = "linux")]
+mod parallel;
+#[cfg(target_os = "linux")]
 mod pass;
 #[cfg(target_os = "linux")]
 mod progress;

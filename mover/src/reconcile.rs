@@ -12,6 +12,7 @@ use super::fault::Fault;
 use super::frame::ExistingFile;
 use super::listing::Listing;
 use super::metadata::chmod;
+use super::parallel;
 use super::root::Root;
 use super::walk::ScannedEntry;
 
@@ -40,6 +41,7 @@ pub(super) fn reconcile(
         grant_owner_access(root, existing)?;
     }
     let kept = remove_stale(root, listing, existing, &mut result)?;
+    let mut missing = Vec::new();
     for (at, entry) in (0_u32..).zip(listing.entries()).skip(1) {
         if matches!(
             entry.kind,
@@ -52,7 +54,8 @@ pub(super) fn reconcile(
             continue;
         }
         match (kept.get(&at), &entry.kind) {
-            (None, _) => create_entry(root, entry)?,
+            (None, Kind::Directory) => create_entry(root, entry)?,
+            (None, _) => missing.push(entry),
             (Some(scanned), Kind::File { size, .. }) => {
                 let Kind::File { size: old_size, .. } = scanned.entry.kind else {
                     continue;
@@ -69,6 +72,7 @@ pub(super) fn reconcile(
             (Some(_), _) => {}
         }
     }
+    parallel::map(root, &missing, |root, entry| create_entry(root, entry))?;
     Ok(result)
 }
 

@@ -6,9 +6,11 @@ use std::sync::PoisonError;
 use rustix::fs::{AtFlags, OFlags};
 use rustix::io::Errno;
 
+use super::copy::thread_panicked;
 use super::entry::{Entry, Kind};
 use super::fault::Fault;
 use super::metadata;
+use super::parallel;
 use super::root::Root;
 use super::session::Session;
 use super::walk::scan_entry;
@@ -41,19 +43,35 @@ pub(super) fn settle(session: &Session, sync_each_file: bool) -> Result<(), Faul
             synced.map_err(|errno| Fault::at("sync", &entry.path, errno))?;
         }
     }
-    // Changes inside a directory update its times, so directories come after their contents. The
-    // root is last: until then the volume does not look complete.
-    for entry in listing.entries().iter().rev() {
-        if !matches!(
+    let is_further_name = |entry: &&Entry| {
+        matches!(
             entry.kind,
             Kind::File {
                 first_link: Some(_),
                 ..
             }
-        ) {
-            apply_metadata(root, entry)?;
-        }
+        )
+    };
+    let (directories, others): (Vec<&Entry>, Vec<&Entry>) = listing
+        .entries()
+        .iter()
+        .filter(|entry| !is_further_name(entry))
+        .partition(|entry| entry.kind == Kind::Directory);
+    // The disk writes the contents meanwhile.
+    std::thread::scope(|scope| {
+        let syncing = scope.spawn(|| sync(root));
+        parallel::map(root, &others, |root, entry| apply_metadata(root, entry))?;
+        syncing.join().map_err(|_| thread_panicked())?
+    })?;
+    // Changes inside a directory update its times, so directories come after their contents. The
+    // root is last: until then the volume does not look complete.
+    for entry in directories.into_iter().rev() {
+        apply_metadata(root, entry)?;
     }
+    sync(root)
+}
+
+fn sync(root: &Root) -> Result<(), Fault> {
     rustix::fs::syncfs(root.fd())
         .map_err(|errno| Fault::system("sync the target's file system", errno))
 }

@@ -11,6 +11,7 @@ use super::clock::Time;
 use super::entry::{Entry, Kind, Metadata};
 use super::event::FaultKind;
 use super::fault::{DisplayPath, Fault};
+use super::parallel;
 use super::root::{Root, file_type, stat};
 
 /// Part of the file system, not of the data.
@@ -55,34 +56,40 @@ pub(super) fn walk(root: &Root, vanishing: OnVanished) -> Result<Vec<ScannedEntr
     let root_entry = scan_entry(root.fd(), b".", &[])
         .map_err(|errno| Fault::at("read the metadata of", b"", errno))?;
     let mut scanned = vec![root_entry];
-    let mut pending = vec![Vec::new()];
-    while let Some(path) = pending.pop() {
-        match read_directory(root, &path) {
-            Ok((directory, names)) => {
-                for name in names {
-                    let full = if path.is_empty() {
-                        name.clone()
-                    } else {
-                        [&path, b"/".as_slice(), &name].concat()
-                    };
-                    visit_entry(
-                        root,
-                        &directory,
-                        &name,
-                        full,
-                        vanishing,
-                        &mut scanned,
-                        &mut pending,
-                    )?;
-                }
-            }
-            Err(Errno::NOENT | Errno::NOTDIR | Errno::LOOP) if vanishing == OnVanished::Allowed => {
-            }
-            Err(Errno::NOENT) => return Err(vanished_error(&path)),
-            Err(errno) => return Err(Fault::at("list", &path, errno)),
-        }
+    let mut level = vec![Vec::new()];
+    while !level.is_empty() {
+        let lists = parallel::map(root, &level, |root, path| list(root, path, vanishing))?;
+        let first = scanned.len();
+        scanned.extend(lists.into_iter().flatten());
+        level = scanned[first..]
+            .iter()
+            .filter(|one| one.entry.kind == Kind::Directory)
+            .map(|one| one.entry.path.clone())
+            .collect();
     }
     scanned.sort_unstable_by(|one, other| one.entry.path.cmp(&other.entry.path));
+    Ok(scanned)
+}
+
+/// Lists one directory.
+fn list(root: &Root, path: &[u8], vanishing: OnVanished) -> Result<Vec<ScannedEntry>, Fault> {
+    let (directory, names) = match read_directory(root, path) {
+        Ok(found) => found,
+        Err(Errno::NOENT | Errno::NOTDIR | Errno::LOOP) if vanishing == OnVanished::Allowed => {
+            return Ok(Vec::new());
+        }
+        Err(Errno::NOENT) => return Err(vanished_error(path)),
+        Err(errno) => return Err(Fault::at("list", path, errno)),
+    };
+    let mut scanned = Vec::with_capacity(names.len());
+    for name in names {
+        let full = if path.is_empty() {
+            name.clone()
+        } else {
+            [path, b"/".as_slice(), &name].concat()
+        };
+        scanned.extend(visit_entry(root, &directory, &name, &full, vanishing)?);
+    }
     Ok(scanned)
 }
 
@@ -112,40 +119,33 @@ fn read_directory(
     Ok((directory, names))
 }
 
+/// `None` for an entry that is not copied.
 fn visit_entry(
     root: &Root,
     directory: &OwnedFd,
     name: &[u8],
-    path: Vec<u8>,
+    path: &[u8],
     vanishing: OnVanished,
-    scanned: &mut Vec<ScannedEntry>,
-    pending: &mut Vec<Vec<u8>>,
-) -> Result<(), Fault> {
+) -> Result<Option<ScannedEntry>, Fault> {
     let found = match stat(directory, name) {
-        Err(Errno::NOENT) if vanishing == OnVanished::Allowed => return Ok(()),
-        Err(Errno::NOENT) => return Err(vanished_error(&path)),
-        found => found.map_err(|errno| Fault::at("read the metadata of", &path, errno))?,
+        Err(Errno::NOENT) if vanishing == OnVanished::Allowed => return Ok(None),
+        Err(Errno::NOENT) => return Err(vanished_error(path)),
+        found => found.map_err(|errno| Fault::at("read the metadata of", path, errno))?,
     };
     if !root.is_same_mount(&found) {
         let message = format!(
             "{} is a mount point: other file systems inside the volume are not copied",
-            DisplayPath(&path)
+            DisplayPath(path)
         );
         return Err(Fault::new(FaultKind::Unsupported, message));
     }
     if path == LOST_AND_FOUND && file_type(&found) == FileType::Directory {
-        return Ok(());
+        return Ok(None);
     }
-    match entry_from_stat(directory, name, &path, &found) {
-        Ok(one) => {
-            if one.entry.kind == Kind::Directory {
-                pending.push(path);
-            }
-            scanned.push(one);
-            Ok(())
-        }
-        Err(Errno::NOENT) if vanishing == OnVanished::Allowed => Ok(()),
-        Err(errno) => Err(Fault::at("read the attributes of", &path, errno)),
+    match entry_from_stat(directory, name, path, &found) {
+        Ok(one) => Ok(Some(one)),
+        Err(Errno::NOENT) if vanishing == OnVanished::Allowed => Ok(None),
+        Err(errno) => Err(Fault::at("read the attributes of", path, errno)),
     }
 }
 
