@@ -85,25 +85,23 @@ impl Bookings {
         self.0.extend_from_slice(&later.0);
     }
 
-    /// The quotas that are too small for the runs of several preflights. `last` is one of them.
-    ///
-    /// # Errors
-    /// If the objects of the namespace cannot be read.
-    pub(crate) async fn obstacles(
-        &self,
-        cluster: &Cluster,
-        last: &Plan,
-    ) -> Result<Vec<Objection>, ClusterError> {
+    /// The quotas that are too small for the runs of several preflights, or why that is unknown.
+    /// `last` is one of these runs.
+    pub(crate) async fn obstacles(&self, cluster: &Cluster, last: &Plan) -> Vec<Objection> {
         if self.0.is_empty() {
-            return Ok(Vec::new());
+            return Vec::new();
         }
-        let objects = Objects::read(cluster, last, &[]).await?;
+        let problems = match Objects::read(cluster, last, &[]).await {
+            Ok(objects) => Box::pin(quota::check(cluster, last, &objects, &self.0)).await,
+            Err(error) => vec![(Problem::unread(last, "quotas", &error), Weight::Required)],
+        };
         let mut outcome = Outcome::default();
-        for (problem, weight) in Box::pin(quota::check(cluster, last, &objects, &self.0)).await {
+        for (problem, weight) in problems {
             outcome.add(problem, weight);
         }
-        outcome.obstacles.retain(|one| one.rule == Rule::Quota);
-        Ok(outcome.obstacles)
+        // Each preflight has judged the workloads that wait, and may have an override for them.
+        outcome.obstacles.retain(|one| one.rule != Rule::NextPod);
+        outcome.obstacles
     }
 }
 

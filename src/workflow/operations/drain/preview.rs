@@ -52,7 +52,7 @@ impl<'a> NodeDrain<'a> {
             let planned = previews.iter_mut().flatten();
             let by_namespace = planned.into_group_map_by(|one| one.database.namespace.clone());
             for mut neighbours in by_namespace.into_values() {
-                Box::pin(self.share_quotas(&mut neighbours)).await?;
+                Box::pin(self.share_quotas(&mut neighbours)).await;
             }
         }
         let mut finished = Vec::new();
@@ -79,25 +79,18 @@ impl<'a> NodeDrain<'a> {
 
     /// Each migration keeps its old volume, and so leaves less of a quota to the next one. From the
     /// first member that does not fit, all others of the namespace stay.
-    async fn share_quotas(&self, previews: &mut [&mut Preview]) -> Result<(), Failure> {
-        let cluster = self.runner.cluster;
+    async fn share_quotas(&self, previews: &mut [&mut Preview]) {
         let leaving: Vec<&Leaving> = previews.iter().flat_map(|one| &one.leaving).collect();
-        let mut booked = Bookings::default();
-        let (mut fitting, mut obstacles) = (0, Vec::new());
-        for (position, member) in leaving.iter().enumerate() {
-            booked.add(&member.bookings);
-            if position > 0
-                && let Some(plan) = member.plans.last()
-            {
-                // Those of the last member have the limits that let all of them leave.
-                obstacles = booked.obstacles(cluster, plan).await?;
-            }
-            if obstacles.is_empty() && fitting == position {
-                fitting += 1;
-            }
-        }
+        // These have the limits that let all of them leave.
+        let obstacles = self.quota_obstacles(&leaving).await;
         if obstacles.is_empty() {
-            return Ok(());
+            return;
+        }
+        let mut fitting = 1;
+        while fitting + 1 < leaving.len()
+            && self.quota_obstacles(&leaving[..=fitting]).await.is_empty()
+        {
+            fitting += 1;
         }
 
         for preview in previews {
@@ -108,7 +101,19 @@ impl<'a> NodeDrain<'a> {
                 member.objections.clone_from(&obstacles);
             }
         }
-        Ok(())
+    }
+
+    /// A single member has passed its own preflight.
+    async fn quota_obstacles(&self, members: &[&Leaving]) -> Vec<Objection> {
+        let mut plans = members.iter().skip(1).flat_map(|member| &member.plans);
+        let Some(last) = plans.next_back() else {
+            return Vec::new();
+        };
+        let mut booked = Bookings::default();
+        for member in members {
+            booked.add(&member.bookings);
+        }
+        Box::pin(booked.obstacles(self.runner.cluster, last)).await
     }
 
     async fn with_plans(&self, preview: Preview) -> Result<Database, Failure> {
