@@ -4,7 +4,7 @@
 use super::restart;
 use crate::execute::effects::resize::container_sizes;
 use crate::failure::{Failure, FailureKind};
-use crate::model::{Overrides, Workload};
+use crate::model::{Overrides, Workload, standalone_claim};
 use crate::phrase::{alternatives, kubectl, quantity, text};
 use crate::plan::{Resources, RestartKind, StorageChange, Timeout, VolumeChange, WorkloadRef};
 use crate::planner::{ContainerResize, resize_containers};
@@ -63,19 +63,17 @@ pub(crate) async fn volumes(
     volumes: &NewVolumes,
     restart_after: Timeout,
 ) -> Result<(), Failure> {
-    let found = runner.find(name, Wanted::Database).await;
-    if let (Err(failure), Some(claim), Some(bytes)) = (&found, name.claim(), volumes.bytes)
-        && failure.message.without_flags() == name.without_member()
-    {
-        let namespace = runner.context.namespaces.one(runner.cluster)?;
+    let target = runner
+        .find(&name.clone().or_claim(), Wanted::Database)
+        .await?;
+    if let (Some(claim), Some(bytes)) = (standalone_claim(target.name.as_str()), volumes.bytes) {
         let migrate = kubectl(
             "stateful migrate pvc/{} --size {} -n {}",
-            &[&claim, &quantity(bytes), &namespace],
+            &[&claim, &quantity(bytes), &target.set()?.meta.namespace],
         );
         let failure = Failure::new(FailureKind::Usage, name.without_member());
         return Err(failure.hint(text!("copy it to a volume of that size: {}", migrate)));
     }
-    let target = found?;
     let storage = StorageChange {
         restart_after,
         ..volumes.change(target.set()?)?
