@@ -1,6 +1,6 @@
 //! The roles of docs/rbac.md on a real API server.
 
-use crate::support::{Namespace, Single, eventually, proves, run};
+use crate::support::{Namespace, Single, eventually, plain_set, proves, run};
 
 /// The Roles that every change needs in the namespace.
 pub(crate) const CHANGE: [&str; 3] = ["status", "change", "journal"];
@@ -87,4 +87,36 @@ fn a_client_certificate_of_version_1_works_through_the_printed_proxy() {
         &["-ec", script, &namespace.directory(), &namespace.name],
     )
     .ok();
+}
+
+#[test]
+fn a_role_that_is_enough_for_kubectl_exec_learns_the_one_verb_that_it_lacks() {
+    let namespace = Namespace::new("exec-verb");
+    namespace.start(&plain_set("app", 1, ""), "app", 1);
+    let hook = r#"kubectl-stateful.io/hook-role=["echo","peer"]"#;
+    namespace.kubectl(&["annotate", "sts/app", hook]).ok();
+    let allow = |role: &str, rule: &str| {
+        for line in [
+            format!("create role {role} {rule}"),
+            format!("create rolebinding {role} --role {role} --user guest"),
+        ] {
+            namespace.kubectl(&line.split(' ').collect::<Vec<_>>()).ok();
+        }
+    };
+    let status_until = |text: &str| {
+        eventually(text, || {
+            let screen = namespace.stateful(&["status", "app", "--as", "guest"]);
+            let is_shown = screen.combined().contains(text);
+            is_shown.then_some(()).ok_or(screen.combined())
+        });
+    };
+
+    allow("read", "--verb get,list --resource sts,pods,pvc");
+    status_until("missing permission to get and create pods/exec");
+    allow("run", "--verb create --resource pods/exec");
+    status_until("missing permission to get pods/exec");
+    let exec = ["exec", "app-0", "--as", "guest", "--", "true"];
+    namespace.kubectl(&exec).ok();
+    allow("connect", "--verb get --resource pods/exec");
+    status_until(" peer ");
 }
