@@ -119,6 +119,12 @@ impl Workload {
             .map_or(&self.meta.name, |database| &database.name)
     }
 
+    /// The command that shows the findings of its database, with their cures.
+    pub(crate) fn status_command(&self) -> CommandLine {
+        let (name, namespace) = (self.database_name(), &self.meta.namespace);
+        kubectl("stateful status {} -n {}", &[&name, namespace])
+    }
+
     /// Its database in a sentence: `database/orders`, or `statefulset/db` if there is no other
     /// StatefulSet.
     pub fn database_display(&self) -> String {

@@ -16,7 +16,8 @@ use crate::engine_api::condition::Condition;
 use crate::engine_api::removal::{check_no_followers, for_good};
 use crate::engine_api::shortage::quorum_at_risk;
 use crate::engine_api::{ProbeAnswers, Removal, RemovalRequest};
-use crate::model::{Known, Objection, ObjectionKind, Role, Rule, Verdict};
+use crate::model::{Known, Objection, ObjectionKind, Role, Rule, Verdict, Workload};
+use crate::phrase::text;
 
 /// Returns the objections against removing a member, and the checks after its removal.
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
@@ -44,18 +45,22 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
             .as_ref()
             .is_ok_and(|server| group::role(server) == Role::Detached)
         {
-            removal
-                .objections
-                .extend(check_no_errant_transactions(answers, &probed_pods, probed));
+            removal.objections.extend(check_no_errant_transactions(
+                request.workload,
+                answers,
+                &probed_pods,
+                probed,
+            ));
         }
         removal
     } else {
-        replica_removal(answers, &probed_pods, probed)
+        replica_removal(request.workload, answers, &probed_pods, probed)
     }
 }
 
 /// Removing a replica would stop its own replicas and discard its errant transactions.
 fn replica_removal(
+    set: &Workload,
     answers: &ProbeAnswers<'_>,
     probed_pods: &ProbedPods<'_>,
     probed: &ProbedPod<'_>,
@@ -64,12 +69,18 @@ fn replica_removal(
                 `CHANGE MASTER TO`)";
     let objections = check_no_followers(answers, &probed.pod.name(), hint)
         .into_iter()
-        .chain(check_no_errant_transactions(answers, probed_pods, probed))
+        .chain(check_no_errant_transactions(
+            set,
+            answers,
+            probed_pods,
+            probed,
+        ))
         .collect();
     Removal::refused(objections)
 }
 
 fn check_no_errant_transactions(
+    set: &Workload,
     answers: &ProbeAnswers<'_>,
     probed_pods: &ProbedPods<'_>,
     probed: &ProbedPod<'_>,
@@ -123,7 +134,7 @@ fn check_no_errant_transactions(
                 probed.name()
             ))
             .requirement(rule)
-            .fix("`status` shows the cures")
+            .fix(text!("{} shows the cures", set.status_command()))
             .under(Rule::Diverged),
     )
 }

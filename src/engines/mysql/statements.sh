@@ -37,7 +37,13 @@ sql() {
   fi
   printf '%s\n' "$client_error" >&2
   # 3724: Group Replication still works on an earlier statement, which can take longer than one attempt.
-  case $client_error in *'ERROR 2'[0-9][0-9][0-9]' '*) unknown ;; *'ERROR 3724 '*) again ;; *) failed ;; esac
+  # 1947: the binary log of MariaDB has grown since `continue_after_last_gtid` read its end.
+  case $client_error in
+    *'ERROR 2'[0-9][0-9][0-9]' '*) unknown ;;
+    *'ERROR 3724 '*) again ;;
+    *'ERROR 1947 '*) failed "a client that can bypass read_only is still writing" ;;
+    *) failed ;;
+  esac
 }
 # Ends the sessions of clients, also those that are still logging in, and prints their number. Their uncommitted transactions are rolled
 # back. With $1, only the sessions with a lower ID.
@@ -138,8 +144,5 @@ continue_after_last_gtid() {
   for one in $(printf '%s\n' $gtids | sort -t - -k 1,1n -k 3,3nr); do
     if [ "${one%%-*}" != "$domain" ]; then last=${last:+$last,}$one domain=${one%%-*}; fi
   done
-  if refusal=$(sql "SET GLOBAL gtid_slave_pos = '$last';" 2>&1 3>/dev/null); then return; fi
-  # 1947: the binary log has a later transaction by now.
-  case $refusal in *'ERROR 1947 '*) failed "a client that can bypass read_only is still writing" ;; esac
   sql "SET GLOBAL gtid_slave_pos = '$last';"
 }

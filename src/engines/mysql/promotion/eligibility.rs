@@ -8,7 +8,7 @@ use crate::engines::mysql::findings::errant_transactions;
 use crate::engines::mysql::history::Gtids;
 use crate::engines::mysql::probed_pod::{ProbedPods, source};
 use crate::engines::mysql::server::Server;
-use crate::model::{Objection, Rule};
+use crate::model::{Objection, Rule, Workload};
 use crate::phrase::{Text, few, text};
 
 /// Returns all objections against the candidate.
@@ -16,7 +16,12 @@ pub(super) fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
     let mut objections = check_gtids(switchover.members());
     objections.extend(check_replication(switchover));
     objections.extend(switchover.members().filter_map(|(member, server)| {
-        check_no_errant_transactions(member, server, switchover.primary)
+        check_no_errant_transactions(
+            switchover.request.workload,
+            member,
+            server,
+            switchover.primary,
+        )
     }));
     objections.extend(check_promotable(
         switchover.request,
@@ -138,6 +143,7 @@ pub(super) fn check_replication(switchover: &Switchover<'_>) -> Vec<Objection> {
 
 /// Errant transactions would replicate to all other members, or stop their replication.
 pub(super) fn check_no_errant_transactions(
+    set: &Workload,
     member: &MemberServer,
     server: &Server,
     primary: &Server,
@@ -152,10 +158,11 @@ pub(super) fn check_no_errant_transactions(
         .requirement("all members must have the same transactions");
     Some(
         objection
-            .fix(
-                "`status` shows the cures; none is needed if they are older than the binary log \
-                 of a primary that was cloned itself",
-            )
+            .fix(text!(
+                "{} shows the cures; none is needed if they are older than the binary log of a \
+                 primary that was cloned itself",
+                set.status_command()
+            ))
             .under(Rule::Errant),
     )
 }

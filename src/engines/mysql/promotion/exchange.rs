@@ -181,7 +181,12 @@ fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
     let primary = switchover.primary;
     let candidate = switchover.candidate;
     let mut objections = eligibility::check_replication(switchover);
-    let errant = eligibility::check_no_errant_transactions(to, candidate, primary);
+    let errant = eligibility::check_no_errant_transactions(
+        switchover.request.workload,
+        to,
+        candidate,
+        primary,
+    );
     objections.extend(errant.map(|objection| {
         if switchover.siblings.is_empty() || candidate.passes_log_to(primary) {
             return objection;
@@ -277,6 +282,12 @@ pub(super) fn failover(failover: &Failover<'_>) -> Promotion<FailoverByExchangeD
 
     Promotion::unless_refused(objections, || {
         let plain = failover.promotion();
+        let primary = request.new_primary();
+        let account = (!following.is_empty())
+            .then(|| steps::create_account(steps::saved_credentials(primary), primary));
+        let attach = following
+            .iter()
+            .map(|(member, server)| awaited_if_current(follow(request, member), server));
         let semi_sync = semi_sync_settings::failover_by_exchange_note(
             failover.failed_primary.pod.as_str(),
             candidate,
@@ -305,10 +316,7 @@ pub(super) fn failover(failover: &Failover<'_>) -> Promotion<FailoverByExchangeD
                 })
                 .collect(),
             promote: vec![hand_over(to, candidate, ready)],
-            after: following
-                .iter()
-                .map(|(member, server)| awaited_if_current(follow(request, member), server))
-                .collect(),
+            after: account.into_iter().chain(attach).collect(),
             starts_new_log: !(by_gtid && candidate.passes_log_to_source()),
             details: FailoverByExchangeDetails {
                 unreplicated: plain.details.unreplicated,

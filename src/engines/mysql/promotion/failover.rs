@@ -89,7 +89,7 @@ impl Failover<'_> {
             .requirement("a majority is online, or it is not known which members are")
             .fix(text!(
                 "if the group has lost its majority, {} prints the command that recovers it",
-                kubectl("stateful status", &[])
+                self.request.workload.status_command()
             ));
         Some(Promotion::refused(vec![objection]))
     }
@@ -268,6 +268,10 @@ impl Failover<'_> {
             Some((member, _)) => steps::credentials(member),
             None => steps::saved_credentials(to),
         };
+        let account = steps::create_account(read_credentials.clone(), to);
+        let follow = self.siblings.iter().map(|(member, server)| {
+            delayed::awaited_if_current(steps::replicate_from(member, to, self.candidate), server)
+        });
         let saves_credentials = self.siblings.is_empty();
         let mut after_rejoin = Vec::new();
         if unreplicated.is_none() {
@@ -325,16 +329,7 @@ impl Failover<'_> {
             interim_notes,
             before,
             promote: vec![steps::promote_without_primary(to, self.candidate, from)],
-            after: self
-                .siblings
-                .iter()
-                .map(|(member, server)| {
-                    delayed::awaited_if_current(
-                        steps::replicate_from(member, to, self.candidate),
-                        server,
-                    )
-                })
-                .collect(),
+            after: [account].into_iter().chain(follow).collect(),
             details: FailoverDetails {
                 unreplicated: Unreplicated {
                     limit_loss: self.limit_loss(),

@@ -89,9 +89,12 @@ pub(in crate::engines::mysql) fn repair(
                     && !request.has_leftovers => {}
             ([_], _) => {
                 if primary.is_writable {
-                    repair
-                        .objections
-                        .extend(check_no_errant_transactions(member, server, primary));
+                    repair.objections.extend(check_no_errant_transactions(
+                        request.workload,
+                        member,
+                        server,
+                        primary,
+                    ));
                 }
                 repair
                     .after

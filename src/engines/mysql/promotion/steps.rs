@@ -127,43 +127,32 @@ pub(super) fn fence(switchover: &Switchover<'_>) -> Step {
 
 /// Waits for the candidate to apply all transactions of the primary.
 pub(super) fn catch_up(switchover: &Switchover<'_>) -> Step {
-    let from = switchover.from;
-    let to = &switchover.request.candidate;
-    let effect = Effect::Pipe {
-        from: from.process(operations::EXECUTED_GTIDS.with(&[])),
-        into: to.process(operations::CATCH_UP.with(&[])),
-        description: format!(
-            "wait for {} to apply all transactions of {}",
-            name(to),
-            name(from)
-        ),
-    };
-
-    Step::idempotent(
-        effect,
-        Undo::not_needed("waiting changes nothing"),
-        COMMAND_TIMEOUT,
-    )
+    let (from, to) = (name(switchover.from), name(&switchover.request.candidate));
+    let description = format!("wait for {to} to apply all transactions of {from}");
+    await_last_transaction(switchover, description)
 }
 
-/// Like [`catch_up`], as the last step before a promotion without a probe.
+/// The same as the last step before a promotion without a probe.
 pub(super) fn confirm_fence(switchover: &Switchover<'_>) -> Step {
+    let (from, to) = (name(switchover.from), name(&switchover.request.candidate));
+    let description =
+        format!("check that writes on {from} have stopped, and that {to} has them all");
+    Step {
+        // A run that is resumed before the promotion relies on this.
+        ensures: vec![fenced_for_all(switchover.from)],
+        ..await_last_transaction(switchover, description)
+    }
+}
+
+fn await_last_transaction(switchover: &Switchover<'_>, description: String) -> Step {
     let (from, to) = (switchover.from, &switchover.request.candidate);
     let effect = Effect::Pipe {
         from: from.process(operations::EXECUTED_GTIDS.with(&[])),
         into: to.process(operations::CATCH_UP.with(&[])),
-        description: format!(
-            "check that writes on {} have stopped, and that {} has them all",
-            name(from),
-            name(to)
-        ),
+        description,
     };
-    Step {
-        effect,
-        // A run that is resumed before the promotion relies on this.
-        ensures: vec![fenced_for_all(from)],
-        ..catch_up(switchover)
-    }
+    let undo = Undo::not_needed("waiting changes nothing");
+    Step::idempotent(effect, undo, COMMAND_TIMEOUT)
 }
 
 /// [`fence`] and [`catch_up`] in one step.

@@ -495,7 +495,7 @@ fn a_failed_primary_is_configured_to_start_read_only() {
         Undo::PointOfNoReturn { .. }
     ));
     assert_eq!(
-        promotion.after[0].effect.to_string(),
+        promotion.after[1].effect.to_string(),
         "make db-2 replicate from db-1"
     );
     assert_eq!(
