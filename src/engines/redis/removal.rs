@@ -234,6 +234,12 @@ fn judge_replicating(pod: &str, topology: &Topology) -> Verdict {
         Some((Known::Unknown(why), _)) => {
             Verdict::unknown(format!("the role of {pod} is unknown ({why})"))
         }
+        // Some templates start ordinal 0 as a master, which the sentinels then attach.
+        Some((Known::Value(Role::Primary), _))
+            if topology.has_failover_manager() && topology.primaries().count() > 1 =>
+        {
+            Verdict::not_yet(format!("the sentinels have not made {pod} a replica yet"))
+        }
         Some((Known::Value(Role::Primary), _)) => Verdict::broken(format!("{pod} is a master now")),
         Some((Known::Value(_), Some(Known::Value(true)))) => Verdict::Passes,
         Some((Known::Value(_), _)) => {
