@@ -88,6 +88,12 @@ impl Text {
         })
     }
 
+    /// Whether its first command is one of this program, other than `status`.
+    pub(crate) fn starts_with_own_change(&self) -> bool {
+        self.first_command()
+            .is_some_and(|line| line.plugin_words().is_some() && !line.is_status())
+    }
+
     /// The text with prose in the place of its first command.
     pub(crate) fn with_first_command_as(&self, prose: &str) -> Self {
         let mut pieces = self.pieces.clone();

@@ -21,8 +21,8 @@ use crate::analyze::facts::surroundings::{Surroundings, around};
 use crate::analyze::report::{MergedFinding, Report};
 use crate::analyze::{Criteria, analyze};
 use crate::model::{
-    Call, Change, Code, Command, FindingRef, PodName, Remedy, Request, Rule, RunState, Severity,
-    Snapshot, Uid, Workload,
+    Call, Change, Code, Command, FindingRef, PodName, Remedy, Request, Role, Rule, RunState,
+    Severity, Snapshot, Uid, Workload,
 };
 use crate::phrase::{Text, text};
 
@@ -80,6 +80,9 @@ pub fn check_commands(
         .flat_map(|report| &report.rows)
         .flat_map(|row| &row.objections);
     let may_start_second_primary = objections.any(|blocker| blocker.rule == Rule::FormerPrimary);
+    let mut rows = reports.iter().flat_map(|report| &report.rows);
+    let is_served = rows.any(|row| matches!(row.role.value(), Some(Role::Primary | Role::Peer)))
+        && all.iter().all(|one| one.severity != Severity::Critical);
     let is_reported = |set: &&Workload| reports.iter().any(|one| one.head.uid == set.meta.uid);
     let sets: Vec<&Workload> = snapshot.workloads.iter().filter(is_reported).collect();
     let confirmation = Command::confirm_database(&sets);
@@ -107,6 +110,7 @@ pub fn check_commands(
                 is_failover_blocked,
                 not_started,
                 may_start_second_primary,
+                is_served,
             }
             .check(finding);
             if let Some(confirmation) = &confirmation {
@@ -203,6 +207,8 @@ struct Checker<'a> {
     not_started: Option<&'a PodName>,
     /// Whether a member that is down may be the former primary.
     may_start_second_primary: bool,
+    /// Whether a member that responds is the primary or a peer, and no data is out of reach.
+    is_served: bool,
 }
 
 impl Checker<'_> {
@@ -213,6 +219,10 @@ impl Checker<'_> {
             container: self.container,
             set: self.set,
         };
+        // Without an answer of the server, the risks of its restart are always unknown.
+        if self.finding.code == Code::ProbeFailed && matches!(request, Request::Restart { .. }) {
+            return proposals.plan_with_overrides(request);
+        }
         proposals.plan(request)
     }
 
@@ -284,8 +294,16 @@ impl Checker<'_> {
                 .iter()
                 .filter(|finding| finding.severity != Severity::Note)
         };
+        // A pod without a PVC has no other way off a dead node.
+        let ends_spare_copy = |finding: &MergedFinding| {
+            finding.code == Code::DataWithoutClaim
+                && self.is_served
+                && matches!(call, Call::Change(_, Change::MarkOutOfService(_)))
+        };
         let loses_data = |finding: &MergedFinding| {
-            LOST_WITH_POD.contains(&finding.code) && replaces_pods(call)
+            LOST_WITH_POD.contains(&finding.code)
+                && replaces_pods(call)
+                && !ends_spare_copy(finding)
                 || finding.code == Code::PersistenceFails && stops_server(call)
                 || HARMFUL_START.contains(&finding.code) && starts_member(call)
                 || finding.code == Code::PrimaryRestartsEmpty

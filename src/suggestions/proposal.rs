@@ -147,6 +147,13 @@ fn add_note(report: &mut Report, code: Code, sentence: &'static str, objection: 
     report.findings.insert(after_causes, note.into());
 }
 
+/// The objection whose fix opens another way, to which the others do not apply.
+fn other_plan(objections: &[Objection]) -> Option<&Objection> {
+    let is_open = |one: &&Objection| one.rule == Rule::OwnPod && one.fix.is_some();
+    let has_own_fix = objections.first().is_some_and(|first| first.fix.is_some());
+    objections.iter().find(is_open).filter(|_| !has_own_fix)
+}
+
 /// Plans commands for one StatefulSet of a snapshot.
 pub(super) struct Proposals<'a> {
     pub(super) snapshot: &'a Snapshot,
@@ -165,6 +172,15 @@ impl Proposals<'_> {
         }
     }
 
+    /// The same for an option that names the risk itself: only a refusal without an override counts.
+    pub(super) fn plan_with_overrides(&self, proposal: &Request) -> Verdict {
+        let Some(mut objections) = self.objections(proposal) else {
+            return Verdict::Needless;
+        };
+        objections.retain(|one| !one.can_be_overridden());
+        self.judge(proposal.name(), &objections)
+    }
+
     fn judge(&self, command: &str, objections: &[Objection]) -> Verdict {
         match (
             objections.iter().find(|one| !one.can_be_overridden()),
@@ -173,7 +189,7 @@ impl Proposals<'_> {
             (Some(obstacle), _) => Verdict::Withheld(text!(
                 "`{command}` refuses that now: {}{}",
                 obstacle.reason,
-                self.way_past(obstacle, &[])
+                self.way_past(other_plan(objections).unwrap_or(obstacle), &[])
             )),
             (None, Some(first)) => Verdict::Withheld(text!(
                 "`{command}` refuses that without an override: {}",

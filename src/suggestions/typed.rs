@@ -49,6 +49,15 @@ pub(super) fn request<'s>(
             to: Some((*pod).into()),
         },
         ("cleanup", []) => Request::Cleanup(set),
+        ("scale-down", ["--replicas", replicas]) => Request::ScaleDown {
+            set,
+            replicas: replicas.parse().ok()?,
+        },
+        ("scale-up", ["--replicas", replicas]) => Request::ScaleUp {
+            set,
+            replicas: replicas.parse().ok()?,
+        },
+        ("rollout", ["--hold"]) => Request::FreezeRollout(set),
         ("restart", []) => Request::Restart { set, pod: None },
         ("rollout", []) => Request::Rollout {
             set,

@@ -44,10 +44,13 @@ rows! {
     redis_loses_its_master_on_a_local_volume: REDIS, LOCAL, [0], Stays;
     redis_loses_both_replicas_on_network_volumes: REDIS, NETWORK, [1, 2], Stays;
     sentinels_lose_the_master_on_a_local_volume: SENTINELS, LOCAL, [0], Stays;
+    sentinels_lose_a_master_that_returns_as_one: SENTINELS_WITH_FIXED_START, NETWORK, [0], Stays;
+    independent_servers_lose_one_on_a_network_volume: INDEPENDENT, NETWORK, [0], Stays;
     postgres_loses_its_primary_on_a_network_volume: POSTGRES, NETWORK, [0], Stays;
     postgres_loses_both_standbys_on_local_volumes: POSTGRES, LOCAL, [1, 2], Stays;
     mariadb_loses_its_primary_on_a_local_volume: MARIADB, LOCAL, [0], Stays;
     mariadb_loses_the_only_member_with_its_account: MARIADB_PAIR, LOCAL, [0], Stays;
+    mariadb_of_three_loses_the_member_with_its_account: MARIADB_WITH_ONE_ACCOUNT, LOCAL, [0], Stays;
     mysql_loses_its_primary_on_a_network_volume: MYSQL, NETWORK, [0], Stays;
     mysql_loses_the_only_member_with_its_account: MYSQL_PAIR, LOCAL, [0], Stays;
     galera_loses_its_first_member_on_a_local_volume: GALERA, LOCAL, [0], Stays;
@@ -246,6 +249,42 @@ const SENTINELS: Workload = Workload {
     ..REDIS
 };
 
+/// The first member always starts as a master, until the sentinels attach it.
+const SENTINELS_WITH_FIXED_START: Workload = Workload {
+    manifest: || {
+        let asks = r#"[ "$master" = "$HOSTNAME.node" ]"#;
+        let fixed = r#"[ "$HOSTNAME" = node-0 ]"#;
+        edited(&workload("redis-sentinel"), &[(asks, fixed)])
+    },
+    ..SENTINELS
+};
+
+const SENTINELS_WITHOUT_VOLUMES: Workload = Workload {
+    manifest: || {
+        let manifest = workload("redis-sentinel");
+        let (set, _) = manifest
+            .split_once("  volumeClaimTemplates:")
+            .expect("a volume");
+        format!("{set}      - {{name: data, emptyDir: {{}}}} # storageClassName: local-path\n")
+    },
+    ..SENTINELS
+};
+
+/// Servers that share only their StatefulSet.
+const INDEPENDENT: Workload = Workload {
+    manifest: || {
+        let shell = "[sh, -c, 'trap exit TERM; while true; do sleep 1; done']";
+        let server = "[redis-server, --appendonly, 'yes', --appendfsync, always, --dir, /data]";
+        edited(
+            &(FILES.manifest)(),
+            &[("busybox:1", "redis:7"), (shell, server)],
+        )
+    },
+    write: &["sh", "-c", "redis-cli SET {} kept | grep OK"],
+    read: &["redis-cli", "--scan"],
+    ..FILES
+};
+
 /// Runs a statement on this host.
 macro_rules! psql {
     ($host:literal, $statement:literal) => {
@@ -326,11 +365,15 @@ const MYSQL_PAIR: Workload = Workload {
     ..MYSQL
 };
 
-const MARIADB_PAIR: Workload = Workload {
+const MARIADB_WITH_ONE_ACCOUNT: Workload = Workload {
     manifest: || with_account_on_first("mariadb"),
+    ..MARIADB
+};
+
+const MARIADB_PAIR: Workload = Workload {
     members: 2,
     copies: 2,
-    ..MARIADB
+    ..MARIADB_WITH_ONE_ACCOUNT
 };
 
 const MYSQL: Workload = Workload {
@@ -669,6 +712,31 @@ fn sentinels_of_their_own_lose_one_of_three_on_a_local_volume() {
     proves(format!(
         "three sentinels, and no former one, after {typed:#?}"
     ));
+}
+
+#[test]
+fn sentinels_without_volumes_lose_their_master() {
+    let (workload, namespace) = (SENTINELS_WITHOUT_VOLUMES, Namespace::new("lost-cache"));
+    let nodes = ["node-1", "node-2", "node-3"].map(Node::new);
+    workload.install(&namespace, LOCAL, &nodes, &[0]);
+    workload.write(&namespace, 0..12);
+    workload.until_all_have(&namespace, 0..12);
+
+    let [node, ..] = &nodes;
+    let _in_service = node.in_service_at_end();
+    let _dead = node.kill();
+    node.until_down();
+    let taint = eventually("the taint, once the sentinels have failed over", || {
+        let screen = namespace.screen(workload.set);
+        let mut lines = screen.lines().map(str::trim);
+        let line = lines.find(|line| line.starts_with("kubectl taint "));
+        line.map(str::to_owned).ok_or_else(|| screen.clone())
+    });
+    namespace.type_line(&taint);
+
+    workload.write(&namespace, 12..24);
+    workload.until_all_have(&namespace, 0..24);
+    proves(format!("all members and writes after {taint}"));
 }
 
 fn loses_a_node(workload: &Workload, class: &str, lost: &[u32], object: NodeObject) {

@@ -69,7 +69,7 @@ fn a_plan_is_shown_applied_and_undone(namespace: &Namespace) {
     );
     let up = namespace.stateful(&["scale-down", "db", "--replicas", "4"]);
     assert!(
-        up.code == 2 && up.stderr.contains("use `scale-up`"),
+        up.code == 2 && up.stderr.contains("scale-up db --replicas 4"),
         "{up:?}"
     );
     proves(

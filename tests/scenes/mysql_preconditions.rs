@@ -171,7 +171,7 @@ fn members_with_an_old_password_are_restarted_one_by_one() {
     });
     let status = scene.run(&["status", "db"]);
     assert!(
-        status.contains("use `restart`") && !status.contains("--failover"),
+        status.contains("stateful restart db-0") && !status.contains("--failover"),
         "{status:?}"
     );
     let refused = scene.run(&["restart", "db", "--yes"]).expect_exit(4);

@@ -168,6 +168,13 @@ impl<'a> OrdinalContext<'a> {
         self.claims.iter().any(ClaimContext::is_fenced)
     }
 
+    /// Whether one of its PVs is a hostPath that any node would mount, as another, empty directory.
+    pub(crate) fn has_unpinned_directory(&self) -> bool {
+        self.claims.iter().any(|pvc| {
+            pvc.reach.node().is_none() && pvc.volume.is_some_and(|one| one.source == "hostPath")
+        })
+    }
+
     /// The name of the node that one of its volumes is pinned to.
     pub(crate) fn pinned_to(&self) -> Option<&'a str> {
         self.claims.iter().find_map(|pvc| pvc.reach.node())

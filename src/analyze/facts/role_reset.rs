@@ -113,6 +113,7 @@ pub(crate) fn may_return_as_primary(
         && !has_slot
         && (is_source || ordinal.ordinal == context.workload.first_ordinal)
         && topology.has_manual_roles()
+        && !topology.has_independent_servers()
 }
 
 /// The evidence that a primary has started empty, instead of being promoted in the place of a

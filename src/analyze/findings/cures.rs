@@ -56,9 +56,6 @@ pub(super) enum Cure {
     Exec(String),
     /// `RELOAD`: a dump, and its restore on a new PVC.
     Reload,
-    /// `RESTART`: for a member that admits no login. Its role is unknown, so the command first
-    /// lists the risks.
-    Restart,
     /// `REPLACE_NODE`: makes an empty member of Cassandra the successor of the node that is down.
     ReplaceNode,
     /// `SHARE_PASSWORD`: makes the master of Redis accept the password of a replica, too.
@@ -84,7 +81,6 @@ impl Cure {
                     .then(|| Self::Exec(rest.to_owned()))
             }
             "RELOAD" => Some(Self::Reload),
-            "RESTART" => Some(Self::Restart),
             "REPLACE_NODE" => Some(Self::ReplaceNode),
             "SHARE_PASSWORD" => Some(Self::SharePassword),
             "ROLLOUT" => Some(Self::Rollout),
@@ -101,7 +97,6 @@ impl Cure {
             | Self::Template(_)
             | Self::Exec(_)
             | Self::Reload
-            | Self::Restart
             | Self::ReplaceNode
             | Self::SharePassword
             | Self::Rollout => false,
@@ -164,10 +159,6 @@ impl<'a> Troubled<'_, 'a> {
             }
             // Clients can write into the log of a server that responds.
             _ if self.topology.has_role(pod) => None,
-            Cure::Restart => {
-                let restart = kubectl("stateful restart {} -n {}", &[pod, &self.set.namespace()]);
-                Some(Call::Line(restart).into())
-            }
             Cure::Shell => Some(debug(true, Vec::new())),
             Cure::Debug(script) => Some(debug(false, self.argv(script)?)),
             Cure::Salvage(script) => {

@@ -15,6 +15,8 @@
     - only if it is certainly powered off, mark it out of service, which replaces {unpinned} and all other pods there => OUT_OF_SERVICE
     - if {pinned} does not return, start {replica} empty on another node => REBUILD
     - if the disk of {pinned} is lost, start {uncopied} without its data => REBUILD
+    - only if {host} is off for good, mark it out of service, which starts {replica} empty, and replaces all other pods there => OUT_OF_SERVICE
+    - only if {host} is off and its disk is lost, mark it out of service, which starts {uncopied} WITHOUT ITS DATA, and replaces all other pods there => OUT_OF_SERVICE
 - codes: [node-pressure]
   options:
     - free the resource, or repair the node => describe node {name}
@@ -54,7 +56,8 @@
     - stop the pod that started last, and give both PVs the reclaim policy Retain before you delete a PVC
 - codes: [volume-directory-exchanged]
   options:
-    - exchange the two volumes again with `promote`, or copy this one to a new directory with `migrate`
+    - copy this volume to a new directory => MIGRATE
+    - another switchover between the two members gives each its directory back
 - codes: [volume-not-attached, volume-on-other-node, volume-label-differs]
   options:
     - compare the volume with the node of its pod => describe pvc {name} -n {ns}

@@ -323,7 +323,7 @@
   options:
     - &reset unless clients have a newer password, set that of the pod => RESET_PASSWORD; the member restarts, and keeps its data
     - put the old password into the Secret, or set the new one in the database
-    - if both have the new one, use `restart` on {rejecting}, whose variables have the old one
+    - if both have the new one, restart {rejecting}, whose variables have the old one => RESTART
     - or, only if the old data is not needed, reinstall with a new PVC
 - texts: *passwords
   when: [new-volume, restarted]
@@ -342,7 +342,7 @@
   options:
     - *reset
     - put the previous password into the Secret, or set the new one in the database
-    - if both have the new one, use `restart` on {rejecting}, whose variables have the old one
+    - if both have the new one, restart {rejecting}, whose variables have the old one => RESTART
 - codes: [probe-failed]
   engines: [mysql, mariadb]
   texts: [error 2002, error 2003]

@@ -10,8 +10,8 @@ use super::restart::freeze_step;
 use super::restart::storage::members;
 use crate::engine_api::FixedSettings;
 use crate::model::{
-    ContainerName, Objection, Overrides, PodName, Rule, UpdateStrategy, is_same_quantity,
-    parse_quantity,
+    Command, ContainerName, Objection, Overrides, PodName, Request, Rule, UpdateStrategy, Workload,
+    is_same_quantity, parse_quantity,
 };
 use crate::phrase::{Text, text};
 use crate::plan::{
@@ -21,8 +21,6 @@ use crate::plan::{
 use crate::planner::parts::objections::{check_not_deleting, check_required_reads, check_revision};
 use crate::planner::parts::owner::{self, Touched};
 use crate::planner::{CONTROLLER_TIMEOUT, Refusal, Situation};
-
-const USE_ROLLOUT: &str = "run `rollout --hold`, change the template, and run `rollout`";
 
 /// A request for other CPU and memory.
 #[derive(Clone, Debug)]
@@ -65,7 +63,20 @@ fn with_limits(mut to: Resources, old: &Resources) -> Resources {
     to
 }
 
-fn objections(sizes: &ContainerSizes, to: &Resources) -> Vec<Objection> {
+fn by_rollout(set: &Workload) -> Text {
+    let command = |request| Command::plugin(&set.meta.namespace, request).line();
+    let release = Request::Rollout {
+        set: set.name(),
+        revision: None,
+    };
+    text!(
+        "run {}, change the template, and run {}",
+        command(Request::FreezeRollout(set.name())),
+        command(release)
+    )
+}
+
+fn objections(set: &Workload, sizes: &ContainerSizes, to: &Resources) -> Vec<Objection> {
     let amount = |value: Option<&String>| parse_quantity(value?);
     let mut found = Vec::new();
     for (name, request) in &to.requests {
@@ -82,7 +93,7 @@ fn objections(sizes: &ContainerSizes, to: &Resources) -> Vec<Objection> {
                 Rule::Resources
                     .permanent(format!("the template has no {name} {missing}"))
                     .requirement(rule)
-                    .fix(USE_ROLLOUT),
+                    .fix(by_rollout(set)),
             );
         }
 
@@ -102,7 +113,7 @@ fn objections(sizes: &ContainerSizes, to: &Resources) -> Vec<Objection> {
                 Rule::Resources
                     .permanent(reason)
                     .requirement("members restart only in the order of roles")
-                    .fix(USE_ROLLOUT),
+                    .fix(by_rollout(set)),
             );
         }
     }
@@ -139,7 +150,7 @@ pub fn resize_containers(
         check_not_deleting(situation)
             .into_iter()
             .chain(check_revision(situation))
-            .chain(objections(sizes, &to)),
+            .chain(objections(set, sizes, &to)),
     );
     found.extend(owner::check(situation, Touched::Setting("the resources")));
     found.extend(owner::check(

@@ -59,7 +59,7 @@ pub(crate) fn may_stop(
         .objections
         .iter()
         .filter(applies)
-        .map(|objection| for_refusal(row, objection.clone()))
+        .map(|objection| for_refusal(situation, row, objection.clone()))
         .collect();
     match how {
         Disruption::Restart | Disruption::Move if !is_demoted_first => {
@@ -318,7 +318,7 @@ pub(crate) fn concerns_new_pod(rule: Rule) -> bool {
 
 /// Adds what a row of `status` does not need: the member, the rule, and the way out.
 #[expect(clippy::wildcard_enum_match_arm, reason = "most rules need no hint")]
-fn for_refusal(row: &Row, objection: Objection) -> Objection {
+fn for_refusal(situation: &Situation<'_>, row: &Row, objection: Objection) -> Objection {
     let limit = match objection.rule {
         Rule::Backup
         | Rule::NotReplicated
@@ -340,7 +340,10 @@ fn for_refusal(row: &Row, objection: Objection) -> Objection {
              `replicaof` in its configuration)"
                 .into(),
         ),
-        Rule::Ephemeral => Some("`status` shows how to move the data to a PVC".into()),
+        Rule::Ephemeral => Some(text!(
+            "{} shows how to move the data to a PVC",
+            situation.command("status", "")
+        )),
         Rule::DataPlace => Some("keep the volume and the directory in the template".into()),
         Rule::LowerOrdinals => Some("repair the members from the lowest ordinal".into()),
         Rule::FormerPrimary => Some("override only if it was a replica when it went down".into()),
@@ -372,7 +375,7 @@ fn check_primary(situation: &Situation<'_>, row: &Row) -> Vec<Objection> {
             .fix("make them promote another member first")
     });
     backup
-        .map(|objection| for_refusal(row, objection.clone()))
+        .map(|objection| for_refusal(situation, row, objection.clone()))
         .into_iter()
         .chain(manager)
         .collect()

@@ -7,12 +7,14 @@ use crate::engines;
 use crate::execute::effects::pod_template;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::Journals;
-use crate::model::{Overrides, Pod, PodName, Workload};
+use crate::model::{Command, Overrides, Pod, PodName, Request, Workload};
+use crate::phrase::text;
 use crate::plan::{Plan, RunId, WorkloadRef};
 use crate::planner::{
     ScaleDown, ScaleUp, rejected_member, scale_down, scale_up, unverified_objection,
 };
 use crate::workflow::runner::Runner;
+use crate::workflow::runner::advice::planned_hint;
 use crate::workflow::target::{Name, Wanted};
 
 /// The most members that one run adds: its journal is limited to 1 MiB.
@@ -64,6 +66,37 @@ fn report_unchanged(runner: Runner<'_>, set: &Workload) {
     runner.context.nothing_to_do(&message);
 }
 
+/// The error for a number of replicas that only the other command reaches.
+async fn wrong_direction(runner: Runner<'_>, set: &Workload, replicas: u32) -> Failure {
+    let (from, name) = (set.replicas, set.name());
+    let (comparison, request) = if replicas > from {
+        (
+            "more",
+            Request::ScaleUp {
+                set: name,
+                replicas,
+            },
+        )
+    } else {
+        (
+            "less",
+            Request::ScaleDown {
+                set: name,
+                replicas,
+            },
+        )
+    };
+    let hint = text!(
+        "use {}",
+        Command::plugin(&set.meta.namespace, request).line()
+    );
+    let hint = planned_hint(&runner.reader(&WorkloadRef::of(set)), hint).await;
+    usage(format!(
+        "{replicas} is {comparison} than the current {from} replicas"
+    ))
+    .hint(hint)
+}
+
 fn scaled_by_another(replicas: u32) -> Failure {
     Failure::refused(format!(
         "another user or controller set replicas to {replicas}"
@@ -90,9 +123,7 @@ pub(crate) async fn down(runner: Runner<'_>, name: &Name, request: &Down) -> Res
         }
     };
     if to > from {
-        return Err(
-            usage(format!("{to} is more than the current {from} replicas")).hint("use `scale-up`"),
-        );
+        return Err(wrong_direction(runner, &set, to).await);
     }
     if to == from {
         report_unchanged(runner, &set);
@@ -141,10 +172,7 @@ pub(crate) async fn up(
     };
     match to.checked_sub(from) {
         None => {
-            return Err(
-                usage(format!("{to} is less than the current {from} replicas"))
-                    .hint("use `scale-down`"),
-            );
+            return Err(wrong_direction(runner, &set, to).await);
         }
         Some(0) => {
             report_unchanged(runner, &set);

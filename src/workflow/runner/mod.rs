@@ -2,6 +2,7 @@
 //! the result.
 
 mod abandon;
+pub(crate) mod advice;
 mod consent;
 mod debug;
 mod failed_start;

@@ -64,15 +64,19 @@ impl Runner<'_> {
         for run in runs {
             obstacles = run.plan.overrides().remaining(obstacles);
         }
-        let accepted = overrides.accept(obstacles).map_err(|objections| {
-            let plan = first.plan;
-            let goal = match plan.rolling() {
-                Some(rolling) => rolling.kind.noun().to_owned(),
-                None => plan.goal.to_string(),
-            };
-            let operation = format!("{}, {goal}", plan.workload.name.with_kind());
-            self.refusal_failure(&Refusal::new(operation, objections))
-        })?;
+        let accepted = match overrides.accept(obstacles) {
+            Ok(accepted) => accepted,
+            Err(mut objections) => {
+                let plan = first.plan;
+                self.plan_fixes(&mut objections, plan).await;
+                let goal = match plan.rolling() {
+                    Some(rolling) => rolling.kind.noun().to_owned(),
+                    None => plan.goal.to_string(),
+                };
+                let operation = format!("{}, {goal}", plan.workload.name.with_kind());
+                return Err(self.refusal_failure(&Refusal::new(operation, objections)));
+            }
+        };
 
         // A real run creates its journal before any change, and so needs no dry run of that.
         if self.settings.dry_run == Some(DryRun::Server) && first.can_be_refused() {
@@ -163,7 +167,9 @@ impl Runner<'_> {
             let lack = lack.requirement("you must be permitted to run and undo every step");
             objections.push(lack.fix(role_to_ask_for(&outcome.missing)));
         }
-        objections.extend(given.remaining(outcome.obstacles));
+        let mut obstacles = given.remaining(outcome.obstacles);
+        self.plan_fixes(&mut obstacles, first).await;
+        objections.extend(obstacles);
         self.with_reasons(refused, objections)
     }
 

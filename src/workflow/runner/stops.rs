@@ -1,6 +1,7 @@
 //! The end of a run that has stopped and is not undone: whether it stays open, and its message.
 
 use super::Runner;
+use super::advice::planned_hint;
 use super::journals::close;
 use crate::execute::StopReason;
 use crate::failure::{Failure, FailureKind};
@@ -8,11 +9,10 @@ use crate::journal::{JournalError, Journals};
 use crate::model::{HELPER_LABEL, HOLD_FINALIZER};
 use crate::phrase::{CommandLine, Text, ToText, kubectl, text};
 use crate::plan::{
-    DowntimeStage, Effect, Goal, JournalEvent, OnFailure, Plan, Progress, RequiredReads, Resized,
-    Run, Stage, WorkloadRef,
+    DowntimeStage, Effect, Goal, JournalEvent, OnFailure, Progress, RequiredReads, Resized, Run,
+    Stage, WorkloadRef,
 };
 use crate::planner::InEffect;
-use crate::suggestions::check_advice;
 use crate::view::plan;
 use crate::workflow::hints::{release_hint, status_hint, with_recovery_hints};
 
@@ -172,21 +172,9 @@ impl Runner<'_> {
         if let Some(pod) = rejoining {
             let rebuild = kubectl("stateful rebuild {} -n {}", &[pod, &set.namespace]);
             let hint = text!("give {pod} a new volume, and keep the old one: {}", rebuild);
-            failure = failure.hint(Box::pin(self.planned(hint, &run.plan)).await);
+            failure = failure.hint(planned_hint(&self.reader_of(&run.plan), hint).await);
         }
         Err(failure.hint(text!("{} shows its state", status)))
-    }
-
-    /// Plans the command of a hint for the present state, if that can be read.
-    async fn planned(&self, hint: Text, plan: &Plan) -> Text {
-        let reader = self.reader_of(plan);
-        let Ok(snapshot) = reader.read().await else {
-            return hint;
-        };
-        match reader.situation(&snapshot) {
-            Ok(situation) => check_advice(&situation, &hint, &[]),
-            Err(_) => hint,
-        }
     }
 
     pub(super) async fn awaits_lost_replica(&self, run: &Run) -> bool {

@@ -184,7 +184,12 @@ impl Runner<'_> {
             let snapshot = self.require_objects(&run.plan).await?;
             let way_back = InEffect::of(run, Some(&snapshot)).way_back();
             if let Some(irreversible) = planner::check_reversible(run, undo, way_back) {
-                return Ok(vec![irreversible]);
+                let mut found = vec![irreversible];
+                // The fix for an unfinished run is for the state after its end.
+                if !run.is_unfinished() {
+                    self.plan_fixes(&mut found, &run.plan).await;
+                }
+                return Ok(found);
             }
         }
 

@@ -64,8 +64,16 @@ impl Surroundings<'_, '_> {
             "pinned" => self.ordinal?.pinned_to()?.to_owned(),
             "unpinned" => self
                 .ordinal
-                .filter(|ordinal| ordinal.pinned_to().is_none())?
+                .filter(|ordinal| ordinal.pinned_to().is_none())
+                .filter(|ordinal| !ordinal.has_unpinned_directory())?
                 .name
+                .to_string(),
+            "host" => self
+                .ordinal
+                .filter(|ordinal| ordinal.has_unpinned_directory())?
+                .pod?
+                .node
+                .as_ref()?
                 .to_string(),
             "replica" => self
                 .ordinal

@@ -310,9 +310,16 @@ impl<'s, 'a> Surroundings<'s, 'a> {
                 database,
                 to: Some(self.primary()?.clone()),
             }),
-            Named::Migrate => set.plugin(Request::Migrate(pod()?)),
+            Named::Migrate => {
+                let ordinal = self.ordinal.filter(|one| !one.claims.is_empty())?;
+                set.plugin(Request::Migrate(ordinal.name.clone()))
+            }
             Named::Rebuild => set.plugin(Request::Rebuild(pod()?)),
             Named::Resize => self.resize_command()?,
+            Named::Restart => set.plugin(Request::Restart {
+                set: set.workload.name(),
+                pod: Some(pod()?),
+            }),
             Named::ResetPassword => self.reset_command()?,
             Named::DeletePod => set.change(Change::DeletePod(pod()?)),
             Named::OutOfService => {

@@ -95,6 +95,7 @@ pub(super) enum Named {
     Migrate,
     Rebuild,
     Resize,
+    Restart,
     ResetPassword,
     DeletePod,
     OutOfService,

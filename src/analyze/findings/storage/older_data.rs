@@ -476,8 +476,8 @@ pub(super) fn with_lost_volume(
         );
     }
     finding.option(
-        "to start it with other data, `adopt` that volume, or `rebuild` a replica",
-        None,
+        "if it is a replica, start it with a new volume",
+        context.plugin(Request::Rebuild(ordinal.name.clone())),
     )
 }
 

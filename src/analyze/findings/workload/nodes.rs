@@ -77,6 +77,8 @@ fn not_ready(context: &SetContext<'_>, node: &Node) -> Finding {
     );
     let why = if ordinals.iter().any(|ordinal| ordinal.pinned_to().is_some()) {
         format!("the data of {members} is on a local volume of this node")
+    } else if ordinals.iter().any(|one| one.has_unpinned_directory()) {
+        format!("the data of {members} is in a hostPath directory, which no other node has")
     } else {
         format!(
             "Kubernetes does not move {members} to another node until this one is Ready or marked \

@@ -43,9 +43,10 @@ pub(super) fn objections(
                 Rule::Claim
                     .permanent(format!("pvc/{} is terminating", volume.claim.meta.name))
                     .fix(text!(
-                        "its PV is kept; {} gives {pod} an empty one, and `status` then shows \
-                         whether it has joined, or is a second primary",
-                        force.line()
+                        "its PV is kept; {} gives {pod} an empty one, and {} then shows whether \
+                         it has joined, or is a second primary",
+                        force.line(),
+                        situation.command("status", "")
                     )),
             ]
         }
@@ -114,9 +115,10 @@ pub(super) fn check_copyable(
         let objection = Rule::Volume
             .permanent(reason)
             .requirement("the new PVC could bind to this PV, whose data is out of date");
-        objections.push(objection.fix(
-            "if it belongs to an abandoned migration, `status` shows how to end that reservation",
-        ));
+        objections.push(objection.fix(text!(
+            "if it belongs to an abandoned migration, {} shows how to end that reservation",
+            situation.command("status", "")
+        )));
     }
 
     if claim.volume_mode == "Block" {
