@@ -2,9 +2,11 @@
 //! would lose data or stop writes.
 
 use kubectl_stateful::engine_api::SwitchoverPath;
+use kubectl_stateful::plan::Effect;
 
 use super::node::COMMAND_TIMEOUT_SECONDS;
 use super::postgres::{rows, signal, sql, start_with_data};
+use super::program::{argv, result};
 use super::set::{StatefulSet, eventually};
 
 const SLEEP: &str = "SELECT pg_sleep(50)";
@@ -86,6 +88,32 @@ fn a_query_that_blocks_replay_does_not_block_the_promotion() {
         set.run_steps(&promotion.after);
         assert_eq!(rows(&set, to), "100");
     }
+}
+
+#[test]
+fn the_wait_for_the_shutdown_does_not_block_replay_itself() {
+    let set = start_with_data();
+    let promotion = set.plan_switchover(0, 1, SwitchoverPath::Fast);
+    set.run_steps(&promotion.before);
+    let Effect::Coordinate { waiter, .. } = &promotion.promote[0].effect else {
+        panic!("{:?}", promotion.promote)
+    };
+    let argv = argv(&waiter.operation);
+    let mut waiting = set.pods[1].spawn(&argv, COMMAND_TIMEOUT_SECONDS);
+    assert!(waiting.wait_until_ready());
+    eventually("the loop", || {
+        let sleepers = "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'";
+        (sql(&set, 1, sleepers) == "1")
+            .then_some(())
+            .ok_or_else(String::new)
+    });
+
+    sql(&set, 0, "DELETE FROM written WHERE number > 60");
+    sql(&set, 0, "VACUUM (TRUNCATE false) written");
+    set.pods[0].sh("kill -INT $(head -n 1 $PGDATA/postmaster.pid)");
+    result(&argv, waiting.finish("")).unwrap();
+    assert_eq!(sql(&set, 1, "SELECT pg_is_in_recovery()"), "f");
+    assert_eq!(rows(&set, 1), "60");
 }
 
 #[test]

@@ -25,6 +25,8 @@ BEGIN
     END IF;
     {end conflicts}
     PERFORM pg_sleep(0.005);
+    -- The rest of the replay must not wait for the snapshot of this block.
+    COMMIT;
   END LOOP;
 END
 $promote$;

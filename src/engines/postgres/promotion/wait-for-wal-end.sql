@@ -79,6 +79,8 @@ BEGIN
       RAISE EXCEPTION 'not promoted: %', why;
     END IF;
     PERFORM pg_sleep(0.002);
+    -- Replay would wait for the snapshot of this block, if the primary has removed dead rows since it began.
+    COMMIT;
   END LOOP;
 END
 $wait$;
