@@ -9,7 +9,7 @@
 //! ```
 
 use super::check::PromotionCheck;
-use super::steps::{self, REJOIN_TIMEOUT, REPLICATION_TIMEOUT};
+use super::steps::{self, REJOIN_TIMEOUT};
 use super::{Failover, Switchover, eligibility};
 use crate::engine_api::condition::Condition;
 use crate::engine_api::promotion::wait_until;
@@ -198,11 +198,13 @@ fn follow(request: &PromotionRequest<'_>, siblings: &[Responding<'_, Server>]) -
         .iter()
         .filter(|(_, server)| is_direct(server) && !server.is_delayed());
 
+    // One that connects to the address of the former pod gets no answer, and Linux gives up only
+    // after 127 s (`tcp_syn_retries`).
     direct
         .map(|(member, _)| {
             wait_until(
                 steps::streams_from(&member.pod.name, primary),
-                REPLICATION_TIMEOUT,
+                REJOIN_TIMEOUT,
             )
         })
         .collect()
