@@ -48,6 +48,11 @@ fn primary_of_two_is_unresponsive(fixture: &Fixture) {
         &first,
         "CREATE DATABASE shop; CREATE TABLE shop.written (n INT PRIMARY KEY)",
     );
+    // With root as the only writer, a failover would exchange volumes.
+    fixture.sql(
+        &first,
+        "CREATE USER app@'%' IDENTIFIED BY 'app'; GRANT INSERT ON shop.* TO app@'%'",
+    );
     fixture.insert(&first, 1..=10);
     namespace.until(set, "the replica up to date", has_roles(&first, &second));
     freeze(namespace, &first, |name, _| name == family.server);
