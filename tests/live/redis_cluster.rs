@@ -305,3 +305,26 @@ fn the_slots_of_a_removed_or_added_shard_are_spread_evenly() {
     namespace.changes(&["scale-up", "shard", "--replicas", "8", "--yes"]);
     assert_shards(4);
 }
+
+/// The emptied master makes itself a replica, and is then the only one of its new master.
+#[test]
+fn a_master_is_removed_from_a_cluster_without_replicas() {
+    let namespace = Namespace::new("shard-masters");
+    let manifest = edited(
+        &workload("redis-cluster"),
+        &[("replicas: 6", "replicas: 4")],
+    );
+    namespace.start(&manifest, "shard", 4);
+    let shell = |script: &str| namespace.exec("shard-0", &["sh", "-ec", script]).ok();
+    shell(
+        r#"at() { echo "$(getent hosts shard-$1.shard | cut -d ' ' -f 1):6379"; }
+        valkey-cli --cluster create $(at 0) $(at 1) $(at 2) $(at 3) --cluster-yes
+        until valkey-cli CLUSTER INFO | grep -q state:ok; do sleep 1; done; sleep 3
+        seq 300 | sed 's/.*/SET key& &/' | valkey-cli -c >/dev/null"#,
+    );
+
+    namespace.changes(&["scale-down", "shard", "--replicas", "3", "--yes"]);
+    let values = shell("seq 300 | sed 's/.*/GET key&/' | valkey-cli -c | grep -c '^[0-9]'");
+    assert_eq!(values.trim(), "300");
+    assert!(valkey(&namespace, "shard-0", &["CLUSTER", "INFO"]).contains("known_nodes:3"));
+}

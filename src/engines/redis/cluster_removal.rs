@@ -76,6 +76,13 @@ pub(super) fn removal(
     objections.extend(check_memory(&removed, &remaining, &view));
     if let Some(step) = &mut remove {
         step.undo = Undo::impossible("its shard no longer exists");
+        // The node follows the last slot, and may become the only replica of a master that never
+        // had one. The check needs an answer of every node, so also of that master.
+        let has_no_replica =
+            |master: &&ClusterNode<'_>| view.replicas(&master.node.id).count() == 0;
+        if remaining.iter().any(has_no_replica) {
+            step.requires = vec![empty_check(emptied, &view)];
+        }
     }
     let mut removal = Removal::in_one_step(remove, objections);
     let spread = spread_step(request, emptied, &remaining, &view);
@@ -113,12 +120,16 @@ fn spread_step(
         count(remaining.len(), "master")
     );
     let effect = server.poll(description, operations::SPREAD_SLOTS.with(&arguments));
-    let is_empty = WithId::new(id, NodeState::Empty).of(name, format!("{name} has no slots"));
     let undo = Undo::impossible("`redis-cli --cluster rebalance` moves slots back");
     Some(request.when_safe(Step {
         when: When::UnlessApplied,
-        ..Step::observed(effect, is_empty, undo, SPREAD_TIMEOUT)
+        ..Step::observed(effect, empty_check(master, view), undo, SPREAD_TIMEOUT)
     }))
+}
+
+fn empty_check(master: &ClusterNode<'_>, view: &ClusterView<'_>) -> Check {
+    let name = view.display_name(master);
+    WithId::new(&master.node.id, NodeState::Empty).of(&name, format!("{name} has no slots"))
 }
 
 /// A master at its `maxmemory` evicts keys, or refuses those that it gets.
