@@ -1,5 +1,7 @@
 //! Spreads the work on many entries of a volume over threads.
 
+use std::thread::ScopedJoinHandle;
+
 use super::copy::thread_panicked;
 use super::fault::Fault;
 use super::root::Root;
@@ -21,7 +23,7 @@ pub(super) fn map<T: Sync, R: Send>(
     std::thread::scope(|scope| {
         let runs = items.chunks(items.len().div_ceil(THREADS).max(1));
         let threads: Vec<_> = runs.map(|run| scope.spawn(move || work_on(run))).collect();
-        let joined: Vec<_> = threads.into_iter().map(|thread| thread.join()).collect();
+        let joined: Vec<_> = threads.into_iter().map(ScopedJoinHandle::join).collect();
         let mut results = Vec::with_capacity(items.len());
         for run in joined {
             results.extend(run.map_err(|_| thread_panicked())??);

@@ -75,14 +75,7 @@ pub fn check_commands(
         .any(|run| run.state.blocks_changes() && !run.yields_to_failover);
     let not_started = runs.clone().find_map(|run| run.not_started.as_ref());
     let has_unfinished_run = runs.map(|run| run.state).any(RunState::blocks_changes);
-    let mut objections = reports
-        .iter()
-        .flat_map(|report| &report.rows)
-        .flat_map(|row| &row.objections);
-    let may_start_second_primary = objections.any(|blocker| blocker.rule == Rule::FormerPrimary);
-    let mut rows = reports.iter().flat_map(|report| &report.rows);
-    let is_served = rows.any(|row| matches!(row.role.value(), Some(Role::Primary | Role::Peer)))
-        && all.iter().all(|one| one.severity != Severity::Critical);
+    let members = Members::of(reports, &all);
     let is_reported = |set: &&Workload| reports.iter().any(|one| one.head.uid == set.meta.uid);
     let sets: Vec<&Workload> = snapshot.workloads.iter().filter(is_reported).collect();
     let confirmation = Command::confirm_database(&sets);
@@ -109,8 +102,7 @@ pub fn check_commands(
                 has_unfinished_run,
                 is_failover_blocked,
                 not_started,
-                may_start_second_primary,
-                is_served,
+                members,
             }
             .check(finding);
             if let Some(confirmation) = &confirmation {
@@ -205,10 +197,31 @@ struct Checker<'a> {
     is_failover_blocked: bool,
     /// The member that `debug` may repair all the same.
     not_started: Option<&'a PodName>,
+    members: Members,
+}
+
+/// What decides whether a dead node may be marked out of service.
+#[derive(Clone, Copy)]
+struct Members {
     /// Whether a member that is down may be the former primary.
     may_start_second_primary: bool,
     /// Whether a member that responds is the primary or a peer, and no data is out of reach.
-    is_served: bool,
+    are_serving: bool,
+}
+
+impl Members {
+    fn of(reports: &[Report], findings: &[MergedFinding]) -> Self {
+        let rows = || reports.iter().flat_map(|report| &report.rows);
+        let mut objections = rows().flat_map(|row| &row.objections);
+        let mut roles = rows().filter_map(|row| row.role.value());
+        Self {
+            may_start_second_primary: objections.any(|one| one.rule == Rule::FormerPrimary),
+            are_serving: roles.any(|role| matches!(role, Role::Primary | Role::Peer))
+                && findings
+                    .iter()
+                    .all(|one| one.severity != Severity::Critical),
+        }
+    }
 }
 
 impl Checker<'_> {
@@ -297,7 +310,7 @@ impl Checker<'_> {
         // A pod without a PVC has no other way off a dead node.
         let ends_spare_copy = |finding: &MergedFinding| {
             finding.code == Code::DataWithoutClaim
-                && self.is_served
+                && self.members.are_serving
                 && matches!(call, Call::Change(_, Change::MarkOutOfService(_)))
         };
         let loses_data = |finding: &MergedFinding| {
@@ -333,7 +346,7 @@ impl Checker<'_> {
             }
             Call::Change(_, change) => change,
         };
-        if self.may_start_second_primary && matches!(change, Change::MarkOutOfService(_)) {
+        if self.members.may_start_second_primary && matches!(change, Change::MarkOutOfService(_)) {
             return Some(
                 "not now: the member may be the former primary, and start as a second one"
                     .to_owned(),

@@ -195,7 +195,7 @@ mod tests {
 
     const WORDS: &str = "name ns set only former later database pod logs crashed pvc pv node \
                          pinned unpinned replica primary older alive rejecting corrected blocked \
-                         original waited patience memory unresolved linked most id uncopied";
+                         original waited patience memory unresolved linked most id uncopied host";
 
     /// The texts of an option in which words are replaced.
     fn templates(choice: &Choice) -> Vec<&str> {
