@@ -49,8 +49,8 @@ edit_config() {
   # The script of a killed run may still wait for the same change of role as that of `resume`.
   keeps_line=$1 new_line=${2-} edited=$file.$$.new
   {
-    # By its name, GNU cp refuses a file that the other script replaces meanwhile.
-    cp -p /dev/stdin "$edited" <"$file" && (
+    # GNU cp refuses a file that the other script replaces between its stat and its open.
+    { cp -p "$file" "$edited" 2>/dev/null || cp -p "$file" "$edited"; } && (
       while read -r line || [ -n "$line" ]; do
         if "$keeps_line" "$line"; then printf '%s\n' "$line" || exit 1; fi
       done
