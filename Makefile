@@ -47,8 +47,8 @@ soak: root ## random jobs with random faults and blind spots, 36 in each round; 
 	@tests/soak $(ROUNDS) $(SEED)
 
 bench: ## measure the plugin against kubectl and the engines' own tools: 30,000 pods, probes, scale-downs, switchovers, migrations
-	@tests/bench/run
-	tests/bench/scaling
+	@tests/bench/commands
+	tests/bench/run
 	tests/bench/probes
 	tests/bench/promote
 	tests/bench/restart
