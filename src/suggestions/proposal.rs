@@ -172,7 +172,7 @@ impl Proposals<'_> {
         }
     }
 
-    /// The same for an option that names the risk itself: only a refusal without an override counts.
+    /// The same for an option that names the risk itself: what can be overridden does not count.
     pub(super) fn plan_with_overrides(&self, proposal: &Request) -> Verdict {
         let Some(mut objections) = self.objections(proposal) else {
             return Verdict::Needless;
