@@ -149,9 +149,11 @@ fn add_note(report: &mut Report, code: Code, sentence: &'static str, objection: 
 
 /// The objection whose fix opens another way, to which the others do not apply.
 fn other_plan(objections: &[Objection]) -> Option<&Objection> {
+    if objections.first()?.fix.is_some() {
+        return None;
+    }
     let is_open = |one: &&Objection| one.rule == Rule::OwnPod && one.fix.is_some();
-    let has_own_fix = objections.first().is_some_and(|first| first.fix.is_some());
-    objections.iter().find(is_open).filter(|_| !has_own_fix)
+    objections.iter().find(is_open)
 }
 
 /// Plans commands for one StatefulSet of a snapshot.
