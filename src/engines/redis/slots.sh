@@ -1,5 +1,8 @@
 # Moves slots between the masters of a cluster, at most $batch in one call.
+# A call cannot be interrupted, so it must be short. With little data, the time between the calls counts more.
 batch=256
+used_bytes=$(cli INFO memory | tr -d '\r' | values_of used_memory:)
+if [ "${used_bytes:-0}" -gt 0 ] && [ "$used_bytes" -lt $((256 << 20)) ]; then batch=1024; fi
 nodes=$(cli CLUSTER NODES)
 # Prints the number of slots of the node $1. They follow the eighth field; one in brackets is being migrated.
 count_slots() {
