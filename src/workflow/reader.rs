@@ -33,6 +33,8 @@ pub(crate) struct Reader<'a> {
     usage: bool,
     /// Whether the files of the members are looked at.
     surveys: bool,
+    /// Whether the members are asked for their settings, and for the preconditions of a plan.
+    is_for_plan: bool,
 }
 
 impl<'a> Reader<'a> {
@@ -51,6 +53,7 @@ impl<'a> Reader<'a> {
             attachments: false,
             usage: true,
             surveys: true,
+            is_for_plan: true,
         }
     }
 
@@ -76,6 +79,16 @@ impl<'a> Reader<'a> {
     /// A plan that ends a pod needs them, unless writes wait for it.
     pub(crate) fn with_surveys(self, surveys: bool) -> Self {
         Self { surveys, ..self }
+    }
+
+    /// Asks the members for nothing but their roles.
+    pub(crate) fn for_roles(self) -> Self {
+        Self {
+            usage: false,
+            surveys: false,
+            is_for_plan: false,
+            ..self
+        }
     }
 
     pub(crate) async fn read(&self) -> Result<Snapshot, Failure> {
@@ -154,8 +167,8 @@ impl<'a> Reader<'a> {
         ReadRequest {
             names: vec![self.name.clone()],
             probe: Probing::Repeatedly(self.queries.timeout_for_change()),
-            configuration: Some(Places::Exact),
-            preconditions: true,
+            configuration: self.is_for_plan.then_some(Places::Exact),
+            preconditions: self.is_for_plan,
             usage: self.usage,
             attachments: self.attachments,
             ..self

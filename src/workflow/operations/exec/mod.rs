@@ -44,10 +44,7 @@ pub(crate) async fn run(args: Request, context: &Context) -> Result<(), Failure>
         ));
     }
     let reader = Reader::new(context, cluster, args.queries, &WorkloadRef::of(&sets[0]));
-    let reader = reader
-        .named(name.clone())
-        .with_usage(false)
-        .with_surveys(false);
+    let reader = reader.named(name.clone()).for_roles();
     let snapshot = reader.read().await?;
     let situation = reader.any_situation(&snapshot)?;
     let namespace = situation.namespace();
