@@ -254,6 +254,14 @@ impl Drop for InService<'_> {
                 "node.kubernetes.io/out-of-service-",
             ],
         );
+        let labels = [
+            "kubectl-stateful.io/out-of-service-in-",
+            "kubectl-stateful.io/out-of-service-for-",
+        ];
+        run(
+            "kubectl",
+            &[&["label", "node", &self.0.name], &labels[..]].concat(),
+        );
     }
 }
 
