@@ -94,9 +94,24 @@ pub enum StopReason {
         wait_reason: Text,
     },
     /// A step failed.
-    Failed { step: usize, why: Text },
+    Failed {
+        step: usize,
+        why: Text,
+        /// Whether the plan no longer fits the cluster, so that every attempt would fail there.
+        is_outdated: bool,
+    },
     /// The journal cannot be written. A step must be recorded before it runs.
     Journal { step: usize, why: JournalError },
+}
+
+impl StopReason {
+    const fn failed(step: usize, why: Text) -> Self {
+        Self::Failed {
+            step,
+            why,
+            is_outdated: false,
+        }
+    }
 }
 
 /// The limits of an execution, and the receiver of progress events.
@@ -414,10 +429,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
                     }
                 }
                 Err((index, SendError::Refused(why) | SendError::CopyOutdated(why))) => {
-                    return Err(StopReason::Failed {
-                        step: part.start + index,
-                        why,
-                    });
+                    return Err(StopReason::failed(part.start + index, why));
                 }
                 Err((
                     index,
@@ -479,7 +491,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
                     if obstacles.iter().any(Objection::is_lasting)
                         || wait.elapsed() > MAX_OBSTACLE_WAIT
                     {
-                        return Err(StopReason::Failed { step: index, why });
+                        return Err(StopReason::failed(index, why));
                     }
                     wait.set_reason(why, None);
                 }
@@ -514,7 +526,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             }
             attempts += 1;
         };
-        Err(StopReason::Failed { step: index, why })
+        Err(StopReason::failed(index, why))
     }
 
     /// Records why the run stopped. If the journal cannot be written either, the first reason is
@@ -525,9 +537,14 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
                 step,
                 wait_reason: _,
             } => JournalEvent::Interrupted { step: *step },
-            StopReason::Failed { step, why } => JournalEvent::Failed {
+            StopReason::Failed {
+                step,
+                why,
+                is_outdated,
+            } => JournalEvent::Failed {
                 step: *step,
                 why: why.without_flags(),
+                is_outdated: *is_outdated,
             },
             StopReason::Journal { .. } => return stop,
         };
@@ -541,8 +558,13 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         // another process.
         let has_lost_lock = matches!(error, JournalError::TakenOver | JournalError::Locked { .. });
         match stop {
-            StopReason::Failed { step, why } if !has_lost_lock => StopReason::Failed {
+            StopReason::Failed {
                 step,
+                why,
+                is_outdated,
+            } if !has_lost_lock => StopReason::Failed {
+                step,
+                is_outdated,
                 why: text!("{}; and {error}", why),
             },
             StopReason::Failed { step, .. }
@@ -665,6 +687,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             return Err(StopReason::Failed {
                 step,
                 why: OUTDATED_DATA_LOSS.into(),
+                is_outdated: true,
             });
         }
         Ok(())
@@ -747,7 +770,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             let why = match sent.map_err(|(_, error)| error) {
                 Ok(()) => return Ok(Next::Following),
                 Err(SendError::Refused(why)) => {
-                    return Err(StopReason::Failed { step: index, why });
+                    return Err(StopReason::failed(index, why));
                 }
                 Err(SendError::CopyOutdated(why)) => return self.repeat_final_copy(wait, why),
                 Err(SendError::Unfinished(why)) => {
@@ -778,7 +801,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             self.diagnose(&mut wait, || Awaited::by_effect(&step.effect))
                 .await?;
             if unknown_outcomes == MAX_ATTEMPTS {
-                return Err(StopReason::Failed { step: index, why });
+                return Err(StopReason::failed(index, why));
             }
             (self.options.report)(Event::Retrying { step: index, why });
             self.pause(index, pause).await?;
@@ -832,10 +855,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
     /// Returns to the final pass of a migration, unless the member has been down for too long.
     fn repeat_final_copy(&self, mut wait: Wait, why: Text) -> Result<Next, StopReason> {
         let Some((step, _)) = self.plan.stage(Stage::Finish) else {
-            return Err(StopReason::Failed {
-                step: wait.step,
-                why,
-            });
+            return Err(StopReason::failed(wait.step, why));
         };
         wait.set_reason(why, None);
         self.stop_if_timed_out(&wait)?;

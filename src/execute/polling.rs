@@ -12,7 +12,7 @@ use super::{
 };
 use crate::cluster::{ClusterError, Stopwatch};
 use crate::journal::Journal;
-use crate::model::{Measure, Objection, ObjectionKind, Snapshot, Verdict};
+use crate::model::{Measure, Objection, ObjectionKind, Rule, Snapshot, Verdict};
 use crate::phrase::{Text, ToText, text};
 use crate::plan::{Amount, Check, Event, Plan, Progress, RequiredReads, Step, Timeout};
 use crate::planner::{self, Awaited, Delay, Watch};
@@ -140,6 +140,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
                     return Err(StopReason::Failed {
                         step: index,
                         why: objection.to_text(),
+                        is_outdated: objection.rule == Rule::Changed,
                     });
                 }
                 Verdict::Fails(objection) => wait.set_reason(objection.reason, objection.measure),
@@ -242,10 +243,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
                 continue;
             }
             if was_retried {
-                return Err(StopReason::Failed {
-                    step: wait.step,
-                    why: error.message(),
-                });
+                return Err(StopReason::failed(wait.step, error.message()));
             }
             return Ok(Err(error));
         }
@@ -335,10 +333,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         } else {
             return Ok(());
         };
-        Err(StopReason::Failed {
-            step,
-            why: text!("{} ({expired})", why),
-        })
+        Err(StopReason::failed(step, text!("{} ({expired})", why)))
     }
 
     /// Looks for the cause of a wait from time to time, and ends it if it cannot succeed.
@@ -358,7 +353,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         // The waiting step reports failed reads itself.
         if let Ok(Ok(delay)) = timeout(MAX_CHECK_AGE, Box::pin(diagnosis)).await {
             wait.cause = match delay {
-                Some(Delay::Hopeless(why)) => return Err(StopReason::Failed { step, why }),
+                Some(Delay::Hopeless(why)) => return Err(StopReason::failed(step, why)),
                 Some(Delay::Explained(cause)) => Some(cause),
                 None => None,
             };

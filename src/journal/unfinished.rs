@@ -44,7 +44,7 @@ impl Journals<'_> {
             RunState::NeedsOldVolumes
         } else {
             planner::migration_state(run, snapshot)
-                .or_else(|| in_effect.state_with_replaced_member())
+                .or_else(|| in_effect.state_without_resume())
                 .unwrap_or(RunState::NeedsResume)
         };
 

@@ -73,6 +73,8 @@ pub enum Code {
     VolumeLocationShared,
     /// The directory of a PV is named after the PVC of another member.
     VolumeDirectoryExchanged,
+    /// A hostPath PV has no node affinity, and its pod can get another node.
+    VolumeUnpinned,
     /// A volume cannot be attached to the node of its pod.
     VolumeNotAttached,
     /// A pod is on a node that its volume does not allow.
@@ -330,6 +332,7 @@ impl Code {
                 | Self::ClaimsOrphaned
                 | Self::VolumeRetained
                 | Self::VolumeDirectoryExchanged
+                | Self::VolumeUnpinned
                 | Self::PolicyDeletesData
                 | Self::DataWithoutClaim
                 | Self::VolumesInOneZone

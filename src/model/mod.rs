@@ -71,8 +71,8 @@ pub use names::{
 };
 pub use network_policy::{NetworkPolicy, Peer, PolicyRule, blocking_connection, blocking_dns};
 pub use node::{
-    Node, OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT, OUT_OF_SERVICE_VALUE, RELOCATION_TAINT,
-    Taint, ZONE_LABEL, relocation_taint_value,
+    HOSTNAME_LABEL, Node, OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT, OUT_OF_SERVICE_VALUE,
+    RELOCATION_TAINT, Taint, ZONE_LABEL, relocation_taint_value,
 };
 pub use objection::{Accepted, Measure, Objection, ObjectionKind, Overrides, Verdict};
 pub use obstacle::{ExecVerb, Obstacle};

@@ -8,6 +8,9 @@ use super::{Condition, Meta, NodeName};
 /// The label with a node's zone.
 pub const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
 
+/// The label that local volumes select their node by.
+pub const HOSTNAME_LABEL: &str = "kubernetes.io/hostname";
+
 /// The prefix of the taint that reserves the target node of a migration for its member. The run ID
 /// is appended, because a node has each key only once, and several members may be migrated to it at
 /// the same time.

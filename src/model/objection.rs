@@ -255,6 +255,11 @@ impl Verdict {
         Self::Fails(Rule::Condition.permanent(why))
     }
 
+    /// A condition that only a new plan can meet.
+    pub fn outdated(why: impl Into<String>) -> Self {
+        Self::Fails(Rule::Changed.permanent(why))
+    }
+
     pub fn objection(self) -> Option<Objection> {
         if let Self::Fails(objection) = self {
             Some(objection)

@@ -71,6 +71,8 @@ pub enum PlaceKind {
     HostPath,
     /// The same for a member that only a move takes to another node.
     PinnedHostPath,
+    /// A hostPath PV, for a member whose next pod may get another node.
+    UnpinnedVolume,
     /// A `VOLUME` of the image at which the pod mounts nothing.
     ImageVolume,
     /// The writable layer of a container.
@@ -102,6 +104,7 @@ impl DataPlace {
             PlaceKind::EmptyDir => "emptyDir",
             PlaceKind::EphemeralVolume => "ephemeral volume",
             PlaceKind::HostPath | PlaceKind::PinnedHostPath => "hostPath",
+            PlaceKind::UnpinnedVolume => "unpinned hostPath",
             PlaceKind::ImageVolume => "image volume",
             PlaceKind::Container => "files in container",
             PlaceKind::MemoryTable => "MEMORY table",

@@ -119,10 +119,13 @@ impl Workload {
             .map_or(&self.meta.name, |database| &database.name)
     }
 
-    /// The command that shows the findings of its database, with their cures.
-    pub(crate) fn status_command(&self) -> CommandLine {
+    /// A command of this program for its database. Each of `flags` has a leading space.
+    pub(crate) fn command(&self, subcommand: &str, flags: &str) -> CommandLine {
         let (name, namespace) = (self.database_name(), &self.meta.namespace);
-        kubectl("stateful status {} -n {}", &[&name, namespace])
+        kubectl(
+            &format!("stateful {subcommand} {{}}{flags} -n {{}}"),
+            &[&name, namespace],
+        )
     }
 
     /// Its database in a sentence: `database/orders`, or `statefulset/db` if there is no other

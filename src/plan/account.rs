@@ -213,16 +213,27 @@ impl Account {
         let members = self.lost.iter().map(|place| &place.member).unique();
         let objection = |member: &PodName| {
             let own = self.lost.iter().filter(|place| place.member == *member);
+            let places = own
+                .clone()
+                .map(|place| format!("{}{}", place.title(), amount(place)));
+            let places = few(&places.collect_vec());
+            if own
+                .clone()
+                .all(|place| place.kind == PlaceKind::UnpinnedVolume)
+            {
+                let reason = format!("{member} may get another node, and start empty: {places}");
+                return Rule::Ephemeral
+                    .permanent(reason)
+                    .requirement("a member must start with its data")
+                    .about(member.clone())
+                    .fix("pin that PV to its node: docs/findings.md#volume-unpinned");
+            }
             let cure = if own.clone().all(|place| place.kind == PlaceKind::Unsaved) {
                 "put these values into the template; if one is not needed, list its name"
             } else {
                 "move that data to a PVC; if it is not needed, list its name or mount path"
             };
-            let places = own.map(|place| format!("{}{}", place.title(), amount(place)));
-            let reason = format!(
-                "{member} would lose what is not on a PVC: {}",
-                few(&places.collect_vec())
-            );
+            let reason = format!("{member} would lose what is not on a PVC: {places}");
             Rule::Ephemeral
                 .permanent(reason)
                 .about(member.clone())
@@ -314,6 +325,10 @@ fn ends(plan: &Plan, fates: &[Fate<'_>], place: &DataPlace) -> bool {
     let is_left_behind = match place.kind {
         PlaceKind::Unsaved => stops_all(plan, fates) || (stays_down && place.copies.is_empty()),
         PlaceKind::PinnedHostPath => moves || fates.contains(&Fate::Rebinds(place.member.as_str())),
+        // These plans end the use of the PV, and say what becomes of it.
+        PlaceKind::UnpinnedVolume => !fates
+            .iter()
+            .any(|fate| matches!(fate, Fate::Copies | Fate::Rebinds(_) | Fate::Removes { .. })),
         PlaceKind::HostPath
         | PlaceKind::EmptyDir
         | PlaceKind::EphemeralVolume

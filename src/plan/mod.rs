@@ -91,7 +91,7 @@ pub const FORMAT: u32 = 7;
 
 /// Why a failover that has not fenced the failed primary cannot continue after an interruption.
 pub const OUTDATED_DATA_LOSS: &str = "the failed primary was not stopped, and may have accepted \
-    writes since the data loss was measured; undo this failover and start a new one";
+    writes since the data loss was measured";
 
 /// The ID of a run: the time at which its plan was made, as `20261121-093015`, and a suffix that
 /// makes it unique within a second.

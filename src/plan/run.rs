@@ -40,7 +40,13 @@ pub enum JournalEvent {
     /// A step is done: its effect was applied, and its expected result was seen.
     Done { step: usize },
     /// A step failed.
-    Failed { step: usize, why: String },
+    Failed {
+        step: usize,
+        why: String,
+        /// Whether the plan no longer fits the cluster, so that another attempt fails there too.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        is_outdated: bool,
+    },
     /// The run was interrupted by a person.
     Interrupted {
         /// The step that was running.
@@ -130,11 +136,13 @@ impl Run {
             Some(JournalEvent::Finished) => RunStatus::Finished,
             Some(JournalEvent::Undone { by }) => RunStatus::Undone { by: by.clone() },
             Some(JournalEvent::Abandoned) => RunStatus::Abandoned,
-            Some(JournalEvent::Failed { step, why }) if self.is_foreign() => RunStatus::Stopped {
-                step: *step,
-                why: format!("its journal has the reason {}", Quote::brief(why)),
-            },
-            Some(JournalEvent::Failed { step, why }) => RunStatus::Stopped {
+            Some(JournalEvent::Failed { step, why, .. }) if self.is_foreign() => {
+                RunStatus::Stopped {
+                    step: *step,
+                    why: format!("its journal has the reason {}", Quote::brief(why)),
+                }
+            }
+            Some(JournalEvent::Failed { step, why, .. }) => RunStatus::Stopped {
                 step: *step,
                 why: why.clone(),
             },
@@ -401,6 +409,14 @@ impl Run {
     /// See [`OnInterruption::Expire`].
     pub fn is_expired(&self) -> bool {
         self.on_interruption() == OnInterruption::Expire
+    }
+
+    /// Whether it has stopped because its plan is outdated, and an undo makes way for a new one.
+    pub fn needs_new_plan(&self) -> bool {
+        let last = self.entries.last().map(|entry| &entry.event);
+        matches!(last, Some(JournalEvent::Failed { is_outdated, .. }) if *is_outdated)
+            && !self.plan.is_undo()
+            && self.irreversible_reason().is_none()
     }
 
     /// Whether the effect of its point of no return may have been sent.

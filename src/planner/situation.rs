@@ -15,7 +15,7 @@ use crate::model::{
     Accepted, Change, Claim, ClaimName, Code, Command, ContainerName, ContainerSpec, DataPlace,
     Finding, Known, Namespace, Node, NodeName, Objection, Pdb, Pod, PodName, ProbeOutput,
     RETAINED_LABEL, Resource, Role, Snapshot, Topology, Uid, Volume, VolumeName, Workload,
-    WorkloadName, original_claim, retained_for,
+    original_claim, retained_for,
 };
 use crate::phrase::{CommandLine, Text, kubectl};
 use crate::plan::{
@@ -223,6 +223,8 @@ impl<'a> Situation<'a> {
             let nodes = self.snapshot.nodes.iter();
             let selected = nodes.filter(|node| set.template.scheduling.selects(node));
             let node = pod.node.as_ref().and_then(|name| self.node(name));
+            let volumes = self.snapshot.volumes_of(set, &row.pod);
+            let volumes: Vec<&Volume> = volumes.map(|(_, volume)| volume).collect();
             let member = Surveyed {
                 snapshot: self.snapshot,
                 set,
@@ -236,6 +238,7 @@ impl<'a> Situation<'a> {
                     |node| !node.is_ready(),
                 ),
                 is_pinned: selected.count() == 1 || self.pinned_node_of(&row.pod).is_some(),
+                unpinned: self.nodes.left_behind(&set.template.scheduling, &volumes),
             };
             places.extend(member.places());
         }
@@ -405,15 +408,9 @@ impl<'a> Situation<'a> {
         self.database.head.is_ready() && self.snapshot.has_read(Resource::Pods)
     }
 
-    /// A command of this program for the database, with its namespace. Each of `flags` has a
-    /// leading space.
+    /// See [`Workload::command`].
     pub(super) fn command(&self, subcommand: &str, flags: &str) -> CommandLine {
-        let name = WorkloadName::from(self.workload.database_name());
-        let namespace = &self.workload.meta.namespace;
-        kubectl(
-            &format!("stateful {subcommand} {{}}{flags} -n {{}}"),
-            &[&name, namespace],
-        )
+        self.workload.command(subcommand, flags)
     }
 
     /// The command that deletes the old volumes of the StatefulSet.

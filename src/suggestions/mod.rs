@@ -18,11 +18,12 @@ use proposal::Proposals;
 
 use crate::analyze::diff::{self, ObjectKind, SetDiff};
 use crate::analyze::facts::surroundings::{Surroundings, around};
+use crate::analyze::facts::unpinned::check_neighbours;
 use crate::analyze::report::{MergedFinding, Report};
 use crate::analyze::{Criteria, analyze};
 use crate::model::{
     Call, Change, Code, Command, FindingRef, PodName, Remedy, Request, Role, Rule, RunState,
-    Severity, Snapshot, Uid, Workload,
+    Severity, Snapshot, StrandedPod, Uid, Workload,
 };
 use crate::phrase::{Text, text};
 
@@ -279,6 +280,13 @@ impl Checker<'_> {
         if let Some(why) = command.calls.iter().find_map(|call| self.obstacle(call)) {
             return Verdict::Withheld(why.into());
         }
+        if let Some(why) = command
+            .calls
+            .iter()
+            .find_map(|call| self.harm_to_neighbour(call))
+        {
+            return Verdict::Withheld(why);
+        }
         match &command.calls[..] {
             [Call::Plugin(..)] if FROM_JOURNAL.contains(&self.finding.code) => Verdict::Safe,
             [Call::Plugin(_, request)] => self.plan(request),
@@ -372,6 +380,23 @@ impl Checker<'_> {
             "not with kubectl, which would be reverted: {}",
             by_autoscaler.or(by_owner)?.message.summary()
         ))
+    }
+
+    /// What the out-of-service taint would do to the pod of another StatefulSet.
+    fn harm_to_neighbour(&self, call: &Call) -> Option<Text> {
+        let Call::Change(_, Change::MarkOutOfService(name)) = call else {
+            return None;
+        };
+        let node = self.snapshot.nodes.iter().find(|one| one.name() == *name)?;
+        let is_own = |pod: &StrandedPod| {
+            let owner = pod.meta.controller();
+            owner.is_some_and(|owner| owner.uid == *self.set)
+        };
+        let objection = check_neighbours(self.snapshot, node, is_own).pop()?;
+        Some(match objection.fix {
+            Some(fix) => text!("not now: {}; {}", objection.reason, fix),
+            None => text!("not now: {}", objection.reason),
+        })
     }
 
     fn simulate(&self, calls: &[Call]) -> Verdict {

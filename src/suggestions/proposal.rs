@@ -147,13 +147,13 @@ fn add_note(report: &mut Report, code: Code, sentence: &'static str, objection: 
     report.findings.insert(after_causes, note.into());
 }
 
-/// The objection whose fix opens another way, to which the others do not apply.
-fn other_plan(objections: &[Objection]) -> Option<&Objection> {
-    if objections.first()?.fix.is_some() {
-        return None;
+/// The objection whose fix leads past an obstacle: its own, or one that opens another way.
+fn with_fix<'o>(obstacle: &'o Objection, objections: &'o [Objection]) -> &'o Objection {
+    if obstacle.fix.is_some() {
+        return obstacle;
     }
     let is_open = |one: &&Objection| one.rule == Rule::OwnPod && one.fix.is_some();
-    objections.iter().find(is_open)
+    objections.iter().find(is_open).unwrap_or(obstacle)
 }
 
 /// Plans commands for one StatefulSet of a snapshot.
@@ -191,7 +191,7 @@ impl Proposals<'_> {
             (Some(obstacle), _) => Verdict::Withheld(text!(
                 "`{command}` refuses that now: {}{}",
                 obstacle.reason,
-                self.way_past(other_plan(objections).unwrap_or(obstacle), &[])
+                self.way_past(with_fix(obstacle, objections), &[])
             )),
             (None, Some(first)) => Verdict::Withheld(text!(
                 "`{command}` refuses that without an override: {}",

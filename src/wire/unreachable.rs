@@ -2,10 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::Object;
 use super::meta::ObjectMeta;
+use super::pod::{PodSpec, template};
 use super::scalar::Time;
-use super::scheduling::Toleration;
-use super::{Object, convert_all};
 use crate::model::{self, Resource, Snapshot};
 
 /// The lease that a kubelet renews for its node, with the name of the node.
@@ -47,16 +47,7 @@ pub(crate) struct StrandedPod {
     #[prost(message, optional, tag = "1")]
     metadata: Option<ObjectMeta>,
     #[prost(message, optional, tag = "2")]
-    spec: Option<StrandedPodSpec>,
-}
-
-#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
-#[serde(default, rename_all = "camelCase")]
-struct StrandedPodSpec {
-    #[prost(string, tag = "10")]
-    node_name: String,
-    #[prost(message, repeated, tag = "22")]
-    tolerations: Vec<Toleration>,
+    spec: Option<PodSpec>,
 }
 
 impl Object for StrandedPod {
@@ -65,10 +56,15 @@ impl Object for StrandedPod {
 
     fn store(self, snapshot: &mut Snapshot) {
         let spec = self.spec.unwrap_or_default();
+        let claims = spec.claims().into_iter().map(|(_, name)| name).collect();
+        let mut scheduling = template(None, Some(spec)).scheduling;
+        // In a pod, that name is the choice of the scheduler, and no rule for the next one.
+        let node = scheduling.node_name.take().unwrap_or_default();
         snapshot.stranded_pods.push(model::StrandedPod {
             meta: self.metadata.unwrap_or_default().into(),
-            node: spec.node_name.into(),
-            tolerations: convert_all(spec.tolerations),
+            node: node.into(),
+            scheduling,
+            claims,
         });
     }
 }

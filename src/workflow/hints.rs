@@ -82,11 +82,11 @@ pub(crate) fn with_recovery_hints(
         return failure.hint(undo);
     }
 
-    let with_replaced_member = state.state_with_replaced_member();
-    if with_replaced_member == Some(RunState::NeedsUndo) {
+    let without_resume = state.state_without_resume();
+    if without_resume == Some(RunState::NeedsUndo) {
         return failure.hint(undo);
     }
-    if with_replaced_member == Some(RunState::NeedsAbandon) {
+    if without_resume == Some(RunState::NeedsAbandon) {
         let abandon = command("undo --abandon", workload, location);
         return failure.hint(text!("end the run, and keep its changes: {}", abandon));
     }

@@ -281,7 +281,7 @@ async fn a_replica_count_changed_by_another_user_is_not_overwritten() {
             cluster.scale_as_another_user(5);
         }
     };
-    let End::Stopped(StopReason::Failed { step, why }) =
+    let End::Stopped(StopReason::Failed { step, why, .. }) =
         run_process(&cluster, &plan, &Interrupt::default(), &on_event).await
     else {
         panic!("the run did not fail");
@@ -363,6 +363,7 @@ fn an_abandoned_run_does_not_block_other_runs() {
         entry(JournalEvent::Failed {
             step: 0,
             why: "no node".to_owned(),
+            is_outdated: false,
         }),
     ];
     let mut run = Run {

@@ -250,7 +250,7 @@ async fn start(cluster: &FakeCluster, plan: &Plan) -> End {
 fn outcome(end: End, plan: &Plan) -> Result<(), String> {
     match end {
         End::Done => Ok(()),
-        End::Stopped(StopReason::Failed { step, why }) if !why.is_empty() => Err(format!(
+        End::Stopped(StopReason::Failed { step, why, .. }) if !why.is_empty() => Err(format!(
             "{}: {}",
             plan.step(step).unwrap().effect,
             why.without_flags()

@@ -334,7 +334,7 @@ async fn leases_and_pods_are_read_only_for_failed_nodes() {
         (
             agent.meta.name.as_str(),
             agent.node.as_str(),
-            agent.tolerations.len()
+            agent.scheduling.tolerations.len()
         ),
         ("agent", "node-3", 1)
     );

@@ -4,6 +4,8 @@
 //! A row names a workload, a StorageClass, the members on the node that fails, and what becomes of
 //! its Node.
 
+mod host_paths;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
@@ -726,17 +728,22 @@ fn sentinels_without_volumes_lose_their_master() {
     let _in_service = node.in_service_at_end();
     let _dead = node.kill();
     node.until_down();
-    let taint = eventually("the taint, once the sentinels have failed over", || {
-        let screen = namespace.screen(workload.set);
-        let mut lines = screen.lines().map(str::trim);
-        let line = lines.find(|line| line.starts_with("kubectl taint "));
-        line.map(str::to_owned).ok_or_else(|| screen.clone())
-    });
+    let taint = printed_taint(&namespace, workload.set);
     namespace.type_line(&taint);
 
     workload.write(&namespace, 12..24);
     workload.until_all_have(&namespace, 0..24);
     proves(format!("all members and writes after {taint}"));
+}
+
+/// Waits until `status` offers the out-of-service taint, as after a failover by the sentinels.
+fn printed_taint(namespace: &Namespace, set: &str) -> String {
+    eventually("the taint", || {
+        let screen = namespace.screen(set);
+        let mut lines = screen.lines().map(str::trim);
+        let line = lines.find(|line| line.starts_with("kubectl taint "));
+        line.map(str::to_owned).ok_or_else(|| screen.clone())
+    })
 }
 
 fn loses_a_node(workload: &Workload, class: &str, lost: &[u32], object: NodeObject) {

@@ -4,7 +4,8 @@ use serde_json::{Value, json};
 
 use crate::exec::exits;
 use crate::postgres::{on_three_nodes, postgres};
-use crate::primary_volumes::dry_run;
+use crate::primary_volumes::{dry_run, patch_volume};
+use crate::report::{codes, finding};
 use crate::scene::{Scene, stateful_set};
 
 const REFUSAL: &str = "app-0 would lose what is not on a PVC";
@@ -210,6 +211,25 @@ fn a_directory_of_the_node_is_lost_only_if_the_member_may_leave_it() {
     for command in ["migrate app-0", "drain node-1 --for-good"] {
         dry_run(&scene, command, 4, "hostPath extra (8Ki)");
     }
+}
+
+#[test]
+fn a_host_path_pv_that_nothing_pins_is_lost_unless_it_is_copied() {
+    let scene = beside_claim("/tmp");
+    set_files(&scene, "written - /data\nnone - /tmp\nnone - /\nend\n");
+    let directory = json!({"local": null, "nodeAffinity": null, "hostPath": {"path": "/srv"}});
+    patch_volume(&scene, "data-app-0", json!({"spec": directory}));
+    finding(&scene.status("app"), "volume-unpinned");
+    for command in ["restart app", "restart app-0", "drain node-1"] {
+        dry_run(&scene, command, 4, "app-0 may get another node");
+    }
+    let copy = "migrate app-0 --storage-class local-path --size 2Gi";
+    assert!(!dry_run(&scene, copy, 0, "copy").contains("LOST"));
+
+    let selector = json!({"nodeSelector": {"kubernetes.io/hostname": "node-1"}});
+    let template = json!({"spec": {"template": {"spec": selector}}});
+    scene.patch("statefulsets/app", template);
+    assert!(!codes(&scene.status("app")).contains(&"volume-unpinned"));
 }
 
 #[test]

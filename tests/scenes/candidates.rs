@@ -258,9 +258,21 @@ fn a_failover_does_not_wait_for_a_node_that_has_failed_since_it_was_planned() {
     scene.cluster(|cluster| cluster.update_conditions("node-1"));
     let output = running.wait().expect_exit(5);
     assert!(
-        output.contains("node/node-1 became NotReady after this failover was planned: run `undo`"),
+        output.contains("node/node-1 became NotReady after this failover was planned"),
         "{output:?}"
     );
+    // It would stop at the same step again.
+    assert!(!output.contains("stateful resume"), "{output:?}");
+    let undo = "kubectl stateful undo db -n shop";
+    assert!(output.contains(undo), "{output:?}");
+    let shown = scene.status("db")["findings"].to_string();
+    assert!(
+        shown.contains("stateful undo") && !shown.contains("stateful resume"),
+        "{shown}"
+    );
+    let mut words: Vec<&str> = undo.split(' ').skip(2).collect();
+    words.extend(["--yes", "--probe-timeout", "1s"]);
+    scene.run(&words).expect_exit(0);
 }
 
 #[test]

@@ -39,6 +39,7 @@ mod fault;
 mod fixes;
 mod forgery;
 mod hazards;
+mod hints;
 mod nodes;
 mod poolers;
 mod postgres;

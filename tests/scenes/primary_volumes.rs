@@ -120,17 +120,7 @@ fn plain_primary() -> Scene {
     scene
 }
 
-#[test]
-fn a_plain_pvc_is_exchanged_and_a_shared_one_is_left_alone() {
-    let scene = plain_primary();
-    let plan = dry_run(
-        &scene,
-        "promote db --to db-read-1",
-        0,
-        "in the manifest of pvc/main-data, change volumeName",
-    );
-    assert!(plan.contains("storage to 1Gi"), "{plan:?}");
-
+fn fail_primary(scene: &Scene) {
     scene.exec(|_, call| {
         if call.pod == "db-0" {
             return fails("the server does not respond");
@@ -144,10 +134,44 @@ fn a_plain_pvc_is_exchanged_and_a_shared_one_is_left_alone() {
             answer(call)
         }
     });
+}
+
+#[test]
+fn a_plain_pvc_is_exchanged_and_a_shared_one_is_left_alone() {
+    let scene = plain_primary();
+    let plan = dry_run(
+        &scene,
+        "promote db --to db-read-1",
+        0,
+        "in the manifest of pvc/main-data, change volumeName",
+    );
+    assert!(plan.contains("storage to 1Gi"), "{plan:?}");
+
+    fail_primary(&scene);
     let failover: Vec<&str> = FAILOVER.split(' ').collect();
     let steps = steps_of(&scene.plan(&failover)).to_string();
     assert!(steps.contains(r#""name":"main-data""#), "{steps}");
     assert!(!steps.contains(r#""name":"archive""#), "{steps}");
+}
+
+#[test]
+#[ignore = "needs kubectl"]
+fn status_shows_the_way_around_an_exchange_that_a_failover_cannot_do() {
+    let scene = plain_primary();
+    let modes = json!({"spec": {"accessModes": ["ReadWriteMany"]}});
+    scene.patch("persistentvolumeclaims/main-data", modes);
+    fail_primary(&scene);
+    let shown = scene.status("db")["findings"].to_string();
+    assert!(shown.contains("to need no exchange"), "{shown}");
+
+    let mut parts = shown.split('`');
+    let fix = |part: &&str| part.starts_with("kubectl annotate ");
+    while let Some(line) = parts.find(fix) {
+        scene.shell(line).expect_exit(0);
+    }
+    let shown = scene.status("db")["findings"].to_string();
+    assert!(shown.contains("promote db --failover"), "{shown}");
+    dry_run(&scene, FAILOVER, 0, "service/db-rw");
 }
 
 #[test]

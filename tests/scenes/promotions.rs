@@ -115,7 +115,7 @@ fn no_undo_restores_a_primary_while_another_role_is_unknown() {
         "{resumed:?}"
     );
     assert!(
-        resumed.contains("override with `resume --allow unknown-role`"),
+        resumed.contains("override with --allow unknown-role"),
         "{resumed:?}"
     );
     assert!(

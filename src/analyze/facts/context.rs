@@ -170,9 +170,7 @@ impl<'a> OrdinalContext<'a> {
 
     /// Whether one of its PVs is a hostPath that any node would mount, as another, empty directory.
     pub(crate) fn has_unpinned_directory(&self) -> bool {
-        self.claims.iter().any(|pvc| {
-            pvc.reach.node().is_none() && pvc.volume.is_some_and(|one| one.source == "hostPath")
-        })
+        self.claims.iter().any(|pvc| pvc.reach == Reach::Unpinned)
     }
 
     /// The name of the node that one of its volumes is pinned to.

@@ -26,6 +26,7 @@ pub(super) mod separation;
 pub(super) mod state;
 pub mod surroundings;
 pub(super) mod unchecked;
+pub(crate) mod unpinned;
 pub mod unused;
 pub mod upgrade;
 pub(super) mod verdict;

@@ -13,7 +13,7 @@ use crate::engine_api::Engine;
 use crate::model::{
     Applies, ContainerName, ContainerSpec, DataPlace, EntryKind, EphemeralKind, EphemeralVolume,
     Files, FilesKind, Known, Member, Place, PlaceContent, PlaceKind, Pod, PodName, Role,
-    SCRATCH_ANNOTATION, Snapshot, Survey, Topology, Workload, mount_containing,
+    SCRATCH_ANNOTATION, Snapshot, Survey, Topology, Volume, Workload, mount_containing,
 };
 use crate::phrase::name_or_quote;
 
@@ -68,6 +68,8 @@ pub(crate) struct Surveyed<'a> {
     pub(crate) is_node_down: bool,
     /// Whether only its present node can run it.
     pub(crate) is_pinned: bool,
+    /// The PVs that its next pod may find empty.
+    pub(crate) unpinned: Vec<&'a Volume>,
 }
 
 /// The containers of a pod without those that admission has added, the server first.
@@ -126,6 +128,13 @@ impl Surveyed<'_> {
             copies: copies.clone(),
         };
         let mut places: Vec<DataPlace> = found.into_iter().map(place).collect();
+        places.extend(self.unpinned.iter().map(|volume| DataPlace {
+            member: self.pod.name(),
+            kind: PlaceKind::UnpinnedVolume,
+            name: format!("pv/{}", volume.meta.name),
+            content: PlaceContent::Data { bytes: None },
+            copies: self.copies(Claims::Unused),
+        }));
         places.extend(self.unsaved_entries());
         places
     }

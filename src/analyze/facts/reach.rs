@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use itertools::Itertools;
 
-use crate::model::{Node, NodeTerm, RELOCATION_TAINT, Volume};
+use crate::model::{Node, NodeTerm, RELOCATION_TAINT, SchedulingRules, Volume};
 
 /// Where a volume can be used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -16,6 +16,9 @@ pub enum Reach<'a> {
     /// On another selection of nodes.
     SomeNodes,
     Anywhere,
+    /// Several nodes can mount it, but each as a directory of its own: a hostPath that nothing pins
+    /// to the node with its data.
+    Unpinned,
     /// There is no PV, or it was not read.
     Unknown,
 }
@@ -78,15 +81,15 @@ impl<'a> NodeIndex<'a> {
     /// Each driver has its own label for a node (`openebs.io/nodename`,
     /// `topology.topolvm.io/node`), so the nodes decide.
     pub fn reach(&self, volume: &'a Volume) -> Reach<'a> {
-        let of_terms = || {
-            volume
-                .node_terms
-                .iter()
-                .map(|term| self.reach_of_term(term))
-        };
-        of_terms()
+        let terms = volume.node_terms.iter();
+        let reach = terms
+            .map(|term| self.reach_of_term(term))
             .all_equal_value()
-            .unwrap_or_else(|differing| differing.0.map_or(Reach::Anywhere, |_| Reach::SomeNodes))
+            .unwrap_or_else(|differing| differing.0.map_or(Reach::Anywhere, |_| Reach::SomeNodes));
+        if volume.source == "hostPath" && reach.node().is_none() {
+            return Reach::Unpinned;
+        }
+        reach
     }
 
     fn reach_of_term(&self, term: &'a NodeTerm) -> Reach<'a> {
@@ -134,6 +137,26 @@ impl<'a> NodeIndex<'a> {
                 .iter()
                 .any(|node| node.meta.labels.get(key) == Some(&node.meta.name)),
         }
+    }
+
+    /// Those of a pod's volumes that its next pod may find empty, because that can get another
+    /// node.
+    pub(crate) fn left_behind(
+        &self,
+        rules: &SchedulingRules,
+        volumes: &[&'a Volume],
+    ) -> Vec<&'a Volume> {
+        let mut unpinned = volumes.to_vec();
+        unpinned.retain(|volume| self.reach(volume) == Reach::Unpinned);
+        if unpinned.is_empty() {
+            return unpinned;
+        }
+        let is_pinned = volumes.iter().any(|one| self.reach(one).node().is_some());
+        let mut selected = self.all.iter().filter(|node| rules.selects(node));
+        if is_pinned || selected.nth(1).is_none() {
+            return Vec::new();
+        }
+        unpinned
     }
 
     pub(crate) fn get(&self, name: &str) -> Option<&'a Node> {

@@ -4,6 +4,7 @@
 use itertools::Itertools;
 
 use super::context::{DatabaseContext, OrdinalContext, SetContext};
+use super::reach::Reach;
 use super::route::is_for_writes;
 use crate::engine_api::Engine;
 use crate::engines;
@@ -118,10 +119,7 @@ fn place_of<'a>(
     }
     let (_, claim) = pod.claims.iter().find(|(name, _)| name == volume)?;
     let pvc = ordinal.claims.iter().find(|pvc| pvc.name == *claim)?;
-    let node = match pvc.volume {
-        Some(volume) if volume.source == "hostPath" => pod.node.as_ref(),
-        Some(_) | None => None,
-    };
+    let node = pod.node.as_ref().filter(|_| pvc.reach == Reach::Unpinned);
     Some(Place {
         claim,
         path: path.trim_end_matches('/'),

@@ -57,6 +57,7 @@ pub(super) fn find<'a>(
     volumes::find(context, &mut findings);
     volumes::find_single_zone(database, &mut findings);
     locations::find(database, context, &mut findings);
+    storage::unpinned::find(context, &mut findings);
     attachments::find(context, &mut findings);
     nodes::find(context, &mut findings);
     usage::find(context, &mut findings);

@@ -41,7 +41,7 @@
     - decide whether the PVC or the template is right => describe pvc {name} -n {ns}
 - codes: [template-smaller]
   options:
-    - give the template the size of the PVCs with `resize`
+    - give the template the size of the PVCs
 - codes: [pvc-orphaned]
   options:
     - keep the data until it is known to exist elsewhere, or to be unneeded
@@ -58,6 +58,9 @@
   options:
     - copy this volume to a new directory => MIGRATE
     - another switchover between the two members gives each its directory back
+- codes: [volume-unpinned]
+  options:
+    - keep the pod on the node that has its data, with a nodeSelector in the template
 - codes: [volume-not-attached, volume-on-other-node, volume-label-differs]
   options:
     - compare the volume with the node of its pod => describe pvc {name} -n {ns}
@@ -116,7 +119,7 @@
     - look for the old data on the volume; do not delete the PVC
 - codes: [volumes-in-one-zone, node-shared, zone-shared]
   options:
-    - move members elsewhere with `migrate`, and require anti-affinity in the template
+    - move members elsewhere (docs/commands/migrate.md), and require anti-affinity in the template
 
 # Pods
 
@@ -452,7 +455,7 @@
     - ask an administrator for the role kubectl-stateful-operate-volumes of contrib/rbac.yaml
 - codes: [changes-refused]
   options:
-    - end that obstacle; `restart --dry-run` shows whether it has an override
+    - end that obstacle; docs/overrides.md shows whether it has an override
 - codes: [not-read]
   options:
     - get the permissions in docs/rbac.md, or a report that has these objects

@@ -285,13 +285,12 @@ impl Condition for WithId<NodeState> {
                 Verdict::unknown(format!("{pod} does not report its mode"))
             }
             (NodeState::Decommissioned, Some("NORMAL")) => Verdict::broken(format!(
-                "{pod} is NORMAL again, as after a restart: its decommission was reset, and \
-                 `resume` starts another one"
+                "{pod} is NORMAL again, as after a restart: its decommission was reset, and must \
+                 begin again"
             )),
             (NodeState::Decommissioned | NodeState::Removed, Some("DECOMMISSION_FAILED")) => {
                 Verdict::broken(format!(
-                    "the decommission of {pod} failed: check its log, retry it manually, then run \
-                     `resume`"
+                    "the decommission of {pod} failed: check its log, and retry it manually"
                 ))
             }
             (NodeState::Decommissioned | NodeState::Removed, _) => {

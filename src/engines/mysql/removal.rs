@@ -134,7 +134,7 @@ fn check_no_errant_transactions(
                 probed.name()
             ))
             .requirement(rule)
-            .fix(text!("{} shows the cures", set.status_command()))
+            .fix(text!("{} shows the cures", set.command("status", "")))
             .under(Rule::Diverged),
     )
 }

@@ -110,7 +110,7 @@ fn persistence_off(probed: &ProbedPod<'_>, server: &Server) -> Option<Finding> {
 /// A master that refuses writes because it has too few replicas, or is fenced.
 fn min_replicas_unmet(probed: &ProbedPod<'_>, server: &Server) -> Option<Finding> {
     if server.is_paused {
-        let why = "a switchover has paused them: `resume` or `undo` ends it";
+        let why = "a switchover has paused them until its run ends";
         return Some(
             Finding::new(
                 Severity::Critical,
@@ -129,7 +129,7 @@ fn min_replicas_unmet(probed: &ProbedPod<'_>, server: &Server) -> Option<Finding
     let good = server.good_replicas.filter(|good| *good < required)?;
     let predicate = format!("has {good} of {required} required replicas (min-replicas-to-write)");
     let why = if required == super::promotion::FENCE_REPLICAS {
-        "a switchover has set this limit to refuse all writes: `resume` or `undo` ends it"
+        "a switchover has set this limit to refuse all writes until its run ends"
     } else {
         "all writes are refused (NOREPLICAS) until enough replicas respond in time"
     };

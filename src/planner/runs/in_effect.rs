@@ -67,6 +67,10 @@ impl<'a> InEffect<'a> {
         if self.must_return() || self.has_lost_candidate() {
             return Some(WayOut::Undo);
         }
+        // The undo of a failover brings no primary back.
+        if self.run.needs_new_plan() {
+            return (!self.run.plan.goal.is_failover()).then_some(WayOut::Undo);
+        }
         if self.can_continue_without_old_volumes() {
             return Some(WayOut::Resume);
         }

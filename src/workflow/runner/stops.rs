@@ -251,7 +251,7 @@ pub(super) fn describe_stop(stop: &StopReason, run: &Run) -> (FailureKind, Text)
                 text!("interrupted at step {} of {steps}{}", step + 1, wait_reason),
             )
         }
-        StopReason::Failed { step, why } => at(*step, why),
+        StopReason::Failed { step, why, .. } => at(*step, why),
         StopReason::Journal { step, why } => at(*step, why),
     }
 }

@@ -57,6 +57,8 @@ volume-directory-exchanged:
   objects:
     PersistentVolumeClaim/data-db-0: {metadata: {annotations: {kubectl-stateful.io/data-since: "2026-12-27T10:17:09Z"}}}
     PersistentVolume/pv-0: {spec: {local: {path: /shop/data-db-2}}}
+volume-unpinned:
+  objects: {PersistentVolume/pv-2: {spec: {local: null, nodeAffinity: null, hostPath: {path: /srv/db}}}}
 volume-node-cordoned:
   objects: {Node/node-2: {spec: {unschedulable: true}}}
 node-out-of-service:

@@ -2,11 +2,8 @@
 //! value there.
 
 use crate::analyze::facts::context::{ClaimContext, SetContext};
-use crate::model::{Change, Code, Finding, Node, Repinning, Severity, Volume};
+use crate::model::{Change, Code, Finding, HOSTNAME_LABEL, Node, Repinning, Severity, Volume};
 use crate::phrase::is_plain;
-
-/// The label that local volumes select their node by.
-const HOSTNAME_LABEL: &str = "kubernetes.io/hostname";
 
 pub(super) fn check(
     context: &SetContext<'_>,

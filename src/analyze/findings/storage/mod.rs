@@ -9,5 +9,6 @@ pub(crate) mod orphans;
 pub(crate) mod policies;
 pub(crate) mod reload;
 pub(crate) mod saved;
+pub(crate) mod unpinned;
 pub(crate) mod usage;
 pub(crate) mod volumes;

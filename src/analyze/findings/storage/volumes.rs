@@ -440,7 +440,7 @@ pub(crate) fn only_zone<'a>(database: &DatabaseContext<'a>) -> Option<(&'a str, 
     let zone_of = |pvc: &ClaimContext<'a>| match pvc.reach {
         Reach::Node(name) => database.first().index.node(name)?.zone(),
         Reach::Zone(zone) => Some(zone),
-        Reach::SomeNodes | Reach::Anywhere | Reach::Unknown => None,
+        Reach::SomeNodes | Reach::Anywhere | Reach::Unpinned | Reach::Unknown => None,
     };
     let zone = ordinals()
         .flat_map(|ordinal| &ordinal.claims)

@@ -91,9 +91,7 @@ impl Condition for PromotionCheck {
                 .and_then(super::exchange::final_position)
             {
                 Some(found) if found == *position => Verdict::Passes,
-                Some(found) => Verdict::broken(format!(
-                    "{pod} has moved on to {found}: undo, and start a new failover"
-                )),
+                Some(found) => Verdict::outdated(format!("{pod} has moved on to {found}")),
                 None => Verdict::not_yet(format!("{pod} still receives or applies transactions")),
             },
             Self::ReadyToPromote { from, minimum } => {
@@ -281,9 +279,8 @@ fn ready_to_promote(
     if let Some(discarded) = discarded
         && !discarded.is_empty()
     {
-        return Verdict::broken(format!(
-            "the data loss has grown: {pod} no longer has the received transactions {discarded}; \
-             run `undo`, then start a new failover"
+        return Verdict::outdated(format!(
+            "the data loss has grown: {pod} no longer has the received transactions {discarded}"
         ));
     }
     has_all_transactions(pod, Some(from), candidate, probed_pods)

@@ -120,10 +120,7 @@ pub(super) fn check_replication(switchover: &Switchover<'_>) -> Vec<Objection> {
                     Rule::Replicating
                         .permanent(reason)
                         .requirement("the primary must be the only source of every replica")
-                        .fix(format!(
-                            "{}; a member that has diverged needs `rebuild`",
-                            switchover.from.repair_hint()
-                        )),
+                        .fix(switchover.from.repair_hint()),
                 );
             }
         }
@@ -161,7 +158,7 @@ pub(super) fn check_no_errant_transactions(
             .fix(text!(
                 "{} shows the cures; none is needed if they are older than the binary log of a \
                  primary that was cloned itself",
-                set.status_command()
+                set.command("status", "")
             ))
             .under(Rule::Errant),
     )

@@ -89,7 +89,7 @@ impl Failover<'_> {
             .requirement("a majority is online, or it is not known which members are")
             .fix(text!(
                 "if the group has lost its majority, {} prints the command that recovers it",
-                self.request.workload.status_command()
+                self.request.workload.command("status", "")
             ));
         Some(Promotion::refused(vec![objection]))
     }

@@ -215,9 +215,8 @@ fn ready_to_stop(
 ) -> Verdict {
     with_server(probed_pods, candidate, |new| {
         if old.in_recovery && new.in_recovery {
-            return Verdict::broken(format!(
-                "{pod} has restarted as a standby before {candidate} was promoted, which only \
-                 `undo` reverts"
+            return Verdict::outdated(format!(
+                "{pod} has restarted as a standby before {candidate} was promoted"
             ));
         }
         let is_streaming = new

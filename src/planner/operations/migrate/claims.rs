@@ -1,6 +1,7 @@
 //! Reasons not to migrate a PVC and its PV.
 
 use super::{MemberVolume, MemberVolumes};
+use crate::analyze::facts::Reach;
 use crate::model::{ClaimReference, Expansion, HELPER_LABEL, Objection, Rule, Volume};
 use crate::phrase::{list, text};
 use crate::planner::Situation;
@@ -66,7 +67,7 @@ pub(super) fn objections(
         objections.extend(check_copyable(situation, volume));
         objections.extend(check_class(situation, volume, member.is_unpinned()));
     } else if !member.stays {
-        objections.extend(check_reattachable(volume));
+        objections.extend(check_reattachable(situation, volume));
     }
 
     objections.extend(check_not_shared(situation, member, volume));
@@ -193,10 +194,8 @@ pub(super) fn check_class(
 }
 
 /// Reasons not to reattach a volume.
-fn check_reattachable(volume: &MemberVolume<'_>) -> Option<Objection> {
-    // A hostPath PV without node affinity can be mounted on any node, but its data exists only on
-    // the current node.
-    if volume.volume.source != "hostPath" {
+fn check_reattachable(situation: &Situation<'_>, volume: &MemberVolume<'_>) -> Option<Objection> {
+    if situation.nodes.reach(&volume.volume) != Reach::Unpinned {
         return None;
     }
     let reason = format!("pv/{} is a hostPath directory", volume.volume.meta.name);

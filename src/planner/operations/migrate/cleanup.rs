@@ -187,7 +187,7 @@ pub fn cleanup(
             if let Some(origin) = awaiting_origin(situation, volume) {
                 notes.push(text!(
                     "pv/{} is kept: it was adopted from pvc/{origin}, which still names it; only \
-                     if that data is not needed, delete that PVC, and run `cleanup` again",
+                     if that data is not needed, delete that PVC first",
                     volume.meta.name
                 ));
                 continue;

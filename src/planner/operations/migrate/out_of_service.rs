@@ -9,7 +9,7 @@ use super::{
     unreachable,
 };
 use crate::analyze::facts::PodState;
-use crate::model::{Authority, Node, NodeName, PodName, StrandedPod};
+use crate::model::{Authority, Node, NodeName, PodName, StrandedPod, Taint};
 use crate::phrase::{Text, agree, list, text};
 use crate::plan::{
     AppliedWhen, Check, Effect, NodeIs, ObjectRef, Phase, Step, Timeout, Undo, When,
@@ -145,7 +145,7 @@ fn taint_notes(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Tex
         notes.push(text!("{source} has sent no heartbeat since {time}"));
     }
 
-    let taint = unreachable::taint();
+    let taint = Taint::out_of_service();
     let mut evicted: Vec<&StrandedPod> = situation.snapshot.stranded_pods.iter().collect();
     evicted.retain(|pod| pod.node == member.node.name() && !pod.survives_eviction(&taint));
     if evicted.iter().all(|pod| pod.meta.uid == member.pod.uid) {
@@ -159,10 +159,8 @@ fn taint_notes(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Tex
         "the taint deletes all pods on {source} that do not tolerate it: {}",
         list(&names)
     ));
-    let is_of_other_member = |pod: &&StrandedPod| {
-        let owner = pod.meta.controller();
-        pod.meta.uid != member.pod.uid && owner.is_some_and(|owner| owner.kind == "StatefulSet")
-    };
+    let is_of_other_member =
+        |pod: &&StrandedPod| pod.meta.uid != member.pod.uid && pod.is_of_stateful_set();
     if evicted.iter().any(is_of_other_member) {
         notes.push(text!(
             "those of StatefulSets start on other nodes if their volumes can be reattached"

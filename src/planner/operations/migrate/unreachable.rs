@@ -3,6 +3,7 @@
 use jiff::Timestamp;
 
 use super::MemberVolumes;
+use crate::analyze::facts::unpinned::check_neighbours;
 use crate::model::{
     Node, OUT_OF_SERVICE_TAINT, Objection, ObjectionKind, Resource, Rule, Taint, Verdict,
 };
@@ -16,15 +17,6 @@ use crate::planner::parts::access;
 /// ready.
 /// <https://kubernetes.io/docs/reference/node/node-status/#heartbeats>
 const UNREACHABLE_SECONDS: i64 = 60;
-
-/// The out-of-service taint.
-pub(super) fn taint() -> Taint {
-    Taint {
-        key: OUT_OF_SERVICE_TAINT.to_owned(),
-        value: String::new(),
-        effect: "NoExecute".to_owned(),
-    }
-}
 
 /// The time of a node's last heartbeat, by its own clock.
 pub(super) fn last_heartbeat(situation: &Situation<'_>, node: &Node) -> Option<Timestamp> {
@@ -44,7 +36,8 @@ pub(super) fn unreachable_seconds(situation: &Situation<'_>, since: Timestamp) -
 /// Reasons not to add the out-of-service taint to the member's node.
 pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Objection> {
     let mut objections = Vec::new();
-    if situation.workload.template.scheduling.tolerates(&taint()) {
+    let rules = &situation.workload.template.scheduling;
+    if rules.tolerates(&Taint::out_of_service()) {
         let rule = "the taint must delete the pod";
         objections.push(
             Rule::Fence
@@ -59,6 +52,9 @@ pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>) 
     }
 
     objections.extend(check_node_off(situation, member.node));
+    objections.extend(check_neighbours(situation.snapshot, member.node, |pod| {
+        pod.meta.uid == member.pod.uid
+    }));
     if let Some(gap) = situation.snapshot.gap(Resource::StrandedPods) {
         let reason = format!(
             "the pods on {} are unknown ({})",

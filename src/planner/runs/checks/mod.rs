@@ -199,9 +199,8 @@ fn is_still_empty(is_empty: Verdict) -> Verdict {
         ..
     }) = &is_empty
     {
-        return Verdict::broken(format!(
-            "{why}: this data arrived after the drain and would be lost; run `undo`, then start a \
-             new removal"
+        return Verdict::outdated(format!(
+            "{why}: this data arrived after the drain and would be lost"
         ));
     }
     is_empty

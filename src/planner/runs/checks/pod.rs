@@ -129,20 +129,18 @@ fn is_pod_deleted(situation: &Situation<'_>, pod_ref: &ObjectRef, relies_on_node
             if pod.is_held() {
                 return Verdict::broken(format!(
                     "node/{} is NotReady, and cannot confirm that {} has stopped; if that machine \
-                     is off, taint it as out-of-service, and `resume`",
+                     is off, taint it as out-of-service",
                     node.meta.name, pod_ref.name
                 ));
             }
-            let next = "run `undo`, then start the failover again";
-            return Verdict::broken(format!(
-                "node/{} became NotReady after this failover was planned: {next}",
+            return Verdict::outdated(format!(
+                "node/{} became NotReady after this failover was planned",
                 node.meta.name
             ));
         }
         if relies_on_node && is_kubelet_silent(situation.snapshot, pod) {
-            return Verdict::broken(format!(
-                "the kubelet does not confirm that pod/{} has stopped: run `undo`, then start the \
-                 failover again",
+            return Verdict::outdated(format!(
+                "the kubelet does not confirm that pod/{} has stopped",
                 pod_ref.name
             ));
         }
@@ -482,9 +480,7 @@ fn helper_pod_succeeded(situation: &Situation<'_>, name: &str, plan: &Plan) -> V
     let pod = match helper_pod(situation, name).map(|found| found.filter(created_by_run)) {
         Known::Value(Some(pod)) => pod,
         Known::Value(None) => {
-            return Verdict::broken(format!(
-                "helper pod {name} was deleted before it finished: `resume` runs it again"
-            ));
+            return Verdict::broken(format!("helper pod {name} was deleted before it finished"));
         }
         Known::Unknown(why) => return Verdict::unknown(why),
     };

@@ -117,7 +117,7 @@ pub(in crate::planner) fn is_not_replaced(
 }
 
 fn are_other_roles_known(situation: &Situation<'_>, plan: &Plan, pods: &[PodName]) -> Verdict {
-    let hint = "if nobody has promoted that member, override with `resume --allow unknown-role`";
+    let hint = "if nobody has promoted that member, override with --allow unknown-role";
     match possible_primary_except(situation, plan, pods) {
         Some(why) => Verdict::unknown(format!("{why}; {hint}")),
         None => Verdict::Passes,

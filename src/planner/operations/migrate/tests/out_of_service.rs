@@ -3,7 +3,10 @@
 
 use super::reattach::{network, objection_messages, plan_migration, refusal_reasons, to};
 use super::{cluster, stages};
-use crate::analyze::tests::build::{Change, TestCluster, ago, condition, labels, meta, mk_pdb};
+use crate::analyze::facts::unpinned::check_neighbours;
+use crate::analyze::tests::build::{
+    Change, TestCluster, ago, condition, labels, meta, mk_pdb, mk_volume,
+};
 use crate::model::{
     Allow, Heartbeat, Known, Meta, Namespace, OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT,
     OUT_OF_SERVICE_VALUE, ObjectionKind, Overrides, OwnerReference, Resource, StrandedPod, Taint,
@@ -25,7 +28,7 @@ fn neighbour(namespace: &str, name: &str) -> StrandedPod {
     StrandedPod {
         meta,
         node: "node-3".into(),
-        tolerations: Vec::new(),
+        ..StrandedPod::default()
     }
 }
 
@@ -299,7 +302,7 @@ fn all_pods_that_the_taint_deletes_are_listed() {
             ..OwnerReference::default()
         }];
         let mut agent = neighbour("kube-system", "agent");
-        agent.tolerations = vec![Toleration {
+        agent.scheduling.tolerations = vec![Toleration {
             operator: "Exists".to_owned(),
             ..Toleration::default()
         }];
@@ -323,6 +326,32 @@ fn all_pods_that_the_taint_deletes_are_listed() {
     );
     let is_about_members = |note: &Text| note.starts_with("those of StatefulSets start");
     assert!(notes.iter().any(is_about_members), "{notes:?}");
+}
+
+#[test]
+fn the_taint_starts_no_neighbour_on_an_empty_directory() {
+    let with_neighbour = |node_selector: &[(&str, &str)]| {
+        cluster_with_node_off(|cluster| {
+            let mut cache = neighbour("shop", "cache-0");
+            cache.meta.owners = cluster.pod(2).meta.owners.clone();
+            cache.claims = vec!["cache".into()];
+            cache.scheduling.labels = labels(node_selector);
+            let mut volume = mk_volume("pv-cache", "cache", "node-3");
+            volume.node_terms.clear();
+            volume.source = "hostPath".to_owned();
+            cluster.snapshot.volumes.push(volume);
+            cluster.snapshot.stranded_pods = vec![cache];
+        })
+    };
+    let reasons = |cluster: TestCluster| {
+        let snapshot = &cluster.snapshot;
+        let node = snapshot.nodes.iter().find(|one| one.meta.name == "node-3");
+        check_neighbours(snapshot, node.unwrap(), |_| false)
+    };
+    let refused = reasons(with_neighbour(&[]));
+    assert!(refused[0].reason.contains("start cache-0 in shop"));
+    let pinned = with_neighbour(&[("kubernetes.io/hostname", "node-3")]);
+    assert_eq!(reasons(pinned), []);
 }
 
 #[test]
