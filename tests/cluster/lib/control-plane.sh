@@ -72,7 +72,8 @@ certificates() {
   key "$pki/sa.key"
   openssl pkey -in "$pki/sa.key" -pubout -out "$pki/sa.pub"
   key "$pki/ca.key"
-  openssl req -x509 -key "$pki/ca.key" -out "$pki/ca.crt" -days 3650 -subj "/CN=$NAME"
+  # Python accepts no authority without this usage.
+  openssl req -x509 -key "$pki/ca.key" -out "$pki/ca.crt" -days 3650 -subj "/CN=$NAME" -addext keyUsage=critical,keyCertSign
   certificate apiserver /CN=kube-apiserver
   certificate admin /O=system:masters/CN=admin
   touch "$pki/done"
