@@ -25,21 +25,21 @@ for field in $received; do
 done
 options=$(sql "SELECT CONCAT($options);")
 keep_replica_read_only
+datadir=$(sql 'SELECT @@datadir;')
+cloned=$datadir/.kubectl-stateful-cloned position=$datadir/.kubectl-stateful-position
 # An earlier attempt may have started replication, and must not be repeated from the same position.
-if [ "$start" != "$gtid" ] || [ -e "$(sql 'SELECT @@datadir;')/.kubectl-stateful-position" ]; then
+if [ "$start" != "$gtid" ] || [ -e "$position" ]; then
   file=$(replica_status Relay_ _Log_File)
   if [ -n "$file" ]; then sql "$start_replica;" && ok; fi
 fi
 sql "$stop_replica; $reset_replica;"
 # A clone has no history in its binary log. Without that of the primary, it would look as if it had skipped its own transactions.
-cloned=$(sql 'SELECT @@datadir;')/.kubectl-stateful-cloned
 if [ -e "$cloned" ]; then
   state=$(tr -cd '0-9,-' <"$cloned")
   has_binlog=$(sql "$set_read_only; SELECT @@log_bin;")
   if [ -n "$state" ] && [ "$has_binlog" = 1 ]; then sql "RESET MASTER; SET GLOBAL gtid_binlog_state = '$state';"; fi
   rm -f "$cloned"
 fi
-position=${cloned%-*}-position
 if [ -e "$position" ]; then
   read -r file offset <"$position"
   start="${option_prefix}_LOG_FILE = '$file', ${option_prefix}_LOG_POS = $offset"
