@@ -41,7 +41,12 @@ async fn claims_in(
     };
     let all = Filter::default();
     let lists = tokio::try_join!(
-        Box::pin(read::<wire::Pod>(cluster, scope, other_pods, Keep::Nothing)),
+        Box::pin(read::<wire::OtherPod>(
+            cluster,
+            scope,
+            other_pods,
+            Keep::Nothing
+        )),
         Box::pin(read::<wire::Job>(cluster, scope, all, Keep::Nothing)),
         Box::pin(read::<wire::CronJob>(cluster, scope, all, Keep::Nothing)),
     )?;

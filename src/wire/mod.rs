@@ -6,7 +6,7 @@
 //! k8s.io/api and k8s.io/apimachinery; they never change within an API version.
 
 mod attachment;
-mod job;
+mod claim_user;
 mod json;
 mod meta;
 mod network_policy;
@@ -29,7 +29,7 @@ use crate::model::{Gap, Resource, Snapshot};
 use crate::phrase::Quote;
 
 pub(crate) use attachment::{CsiNode, VolumeAttachment};
-pub(crate) use job::{CronJob, Job};
+pub(crate) use claim_user::{CronJob, Job, OtherPod};
 pub(crate) use json::{JsonPosition, without_deep_values};
 pub(crate) use network_policy::NetworkPolicy;
 pub(crate) use pod::Pod;

@@ -52,7 +52,7 @@ pub(super) struct PodSpec {
 
 #[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
-struct Volume {
+pub(super) struct Volume {
     #[prost(string, tag = "1")]
     name: String,
     #[prost(message, optional, tag = "2")]
@@ -379,7 +379,7 @@ impl PodSpec {
     }
 }
 
-fn claim_of(volume: Volume) -> Option<(String, model::ClaimName)> {
+pub(super) fn claim_of(volume: Volume) -> Option<(String, model::ClaimName)> {
     Some((
         name_or_quote(volume.name),
         name_or_quote(volume.source?.persistent_volume_claim?.claim_name).into(),

@@ -60,6 +60,17 @@ fn a_pvc_is_unused_only_if_no_pod_deployment_job_or_cronjob_names_it() {
 }
 
 #[test]
+fn the_pvc_of_an_ephemeral_volume_is_in_use() {
+    let scene = with_claims(&["db-0-scratch"]);
+    assert_eq!(unused(&scene), ["pvc/db-0-scratch"]);
+    let uid = &scene.object("pods/db-0")["metadata"]["uid"];
+    let pod = json!({"kind": "Pod", "name": "db-0", "uid": uid, "controller": true});
+    let owned = json!({"metadata": {"ownerReferences": [pod]}});
+    scene.patch("persistentvolumeclaims/db-0-scratch", owned);
+    assert_eq!(unused(&scene), [""; 0]);
+}
+
+#[test]
 fn other_users_are_not_listed_if_members_have_all_pvcs() {
     let scene = postgres();
     scene.forbid("list jobs");

@@ -53,6 +53,8 @@ pub(crate) fn candidates(snapshot: &Snapshot) -> Vec<&Claim> {
         claim.phase != "Pending"
             && !named.contains(&(&meta.namespace, meta.name.as_str()))
             && !is_temporary
+            // No pod names the PVC of its ephemeral volume.
+            && meta.controller().is_none_or(|owner| owner.kind != "Pod")
             && !claim.is_fenced
             && owner(snapshot, &meta.namespace, &meta.name).is_none_or(|(_, is_member)| !is_member)
     };
