@@ -393,10 +393,8 @@ impl Checker<'_> {
             owner.is_some_and(|owner| owner.uid == *self.set)
         };
         let objection = check_neighbours(self.snapshot, node, is_own).pop()?;
-        Some(match objection.fix {
-            Some(fix) => text!("not now: {}; {}", objection.reason, fix),
-            None => text!("not now: {}", objection.reason),
-        })
+        let fix = objection.fix.map_or_default(|fix| text!("; {}", fix));
+        Some(text!("not now: {}{}", objection.reason, fix))
     }
 
     fn simulate(&self, calls: &[Call]) -> Verdict {

@@ -33,8 +33,8 @@ pub(crate) struct Reader<'a> {
     usage: bool,
     /// Whether the files of the members are looked at.
     surveys: bool,
-    /// Whether the members are asked for their settings, and for the preconditions of a plan.
-    is_for_plan: bool,
+    /// How the members are asked for their settings; with those, for the preconditions of a plan.
+    configuration: Option<Places>,
 }
 
 impl<'a> Reader<'a> {
@@ -53,7 +53,7 @@ impl<'a> Reader<'a> {
             attachments: false,
             usage: true,
             surveys: true,
-            is_for_plan: true,
+            configuration: Some(Places::Exact),
         }
     }
 
@@ -86,7 +86,7 @@ impl<'a> Reader<'a> {
         Self {
             usage: false,
             surveys: false,
-            is_for_plan: false,
+            configuration: None,
             ..self
         }
     }
@@ -167,8 +167,8 @@ impl<'a> Reader<'a> {
         ReadRequest {
             names: vec![self.name.clone()],
             probe: Probing::Repeatedly(self.queries.timeout_for_change()),
-            configuration: self.is_for_plan.then_some(Places::Exact),
-            preconditions: self.is_for_plan,
+            configuration: self.configuration,
+            preconditions: self.configuration.is_some(),
             usage: self.usage,
             attachments: self.attachments,
             ..self
