@@ -51,12 +51,9 @@ disconnect() {
   clients=$(sql "SELECT CONCAT('KILL ', ID, ';') FROM information_schema.processlist WHERE ID <> CONNECTION_ID() ${1:+AND ID < $1}
     AND (COMMAND NOT IN ('Connect', 'Daemon') OR USER = 'unauthenticated user') AND COMMAND <> 'Killed'
     AND COMMAND NOT LIKE 'Binlog Dump%' AND USER NOT IN ('system user', 'event_scheduler', 'mysql.session');")
-  # Some may have disconnected already (error 1094), which ends the open client. Only MariaDB can ignore that on the server.
-  kills=$clients
-  if [ "$family" = mariadb ]; then
-    kills="EXECUTE IMMEDIATE 'BEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR 1094 BEGIN END; $clients END'"
-  fi
-  if [ -n "$clients" ] && ! { has_open_client && in_open_client "$kills"; }; then
+  # Some may have disconnected already (error 1094), which would end the open client. Only MariaDB can ignore that on the server.
+  kills="EXECUTE IMMEDIATE 'BEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR 1094 BEGIN END; $clients END'"
+  if [ -n "$clients" ] && ! { [ "$family" = mariadb ] && has_open_client && in_open_client "$kills"; }; then
     printf '%s\n' "$clients" | run_client --force 2>/dev/null || true
   fi
   # shellcheck disable=SC2086 # two words for each
