@@ -120,15 +120,21 @@ impl StatusView<'_> {
         self.cluster = Some(cluster.display().clone());
         self.namespace = self.context.namespaces.one(cluster).ok();
         let mut collected = Box::pin(self.collect(cluster, Draft::OnTerminal)).await?;
-        let lists_volumes = !matches!(self.request.output, Some(Output::Name | Output::Prometheus));
-        if self.is_overview() && lists_volumes && collected.snapshot.skipped.is_empty() {
-            Box::pin(read_claims_in_use(cluster, &mut collected.snapshot)).await;
+        let snapshot = &mut collected.snapshot;
+        let lists_volumes = self.is_overview() && snapshot.skipped.is_empty();
+        if lists_volumes && matches!(self.request.output, Some(Output::Json | Output::Yaml)) {
+            Box::pin(read_claims_in_use(cluster, snapshot)).await;
         }
-        let incomplete = collected
-            .snapshot
+        let incomplete = snapshot
             .gap(Resource::StatefulSets)
             .map(ToString::to_string);
-        self.show(&collected.snapshot, incomplete.as_slice())
+        let shown = self.show(snapshot, incomplete.as_slice());
+        // A screen does not wait for that list, which needs all other pods.
+        if lists_volumes && matches!(self.request.output, None | Some(Output::Wide)) {
+            Box::pin(read_claims_in_use(cluster, snapshot)).await;
+            self.show_other_volumes(snapshot);
+        }
+        shown
     }
 
     fn show_from_file(&self, path: &str) -> Result<(), Failure> {

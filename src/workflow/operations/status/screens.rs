@@ -44,7 +44,6 @@ impl StatusView<'_> {
         if !deployed.is_empty() {
             self.context.ui.status(outside::WAY_OUT);
         }
-        self.show_other_volumes(snapshot);
         // These gaps do not fail the check, and a list does not show their notes.
         if self.request.check && !self.shows_details(snapshot) {
             for gap in snapshot.gaps.iter().filter(|gap| gap.needs_cluster_role()) {
@@ -67,15 +66,15 @@ impl StatusView<'_> {
     }
 
     /// The volumes outside StatefulSets that wait for a cordoned node, or that nothing uses.
-    fn show_other_volumes(&self, snapshot: &Snapshot) {
+    pub(super) fn show_other_volumes(&self, snapshot: &Snapshot) {
         let (ui, only) = (&self.context.ui, self.namespace.as_ref());
         let Some(mut found) = unused::find(snapshot, only) else {
             return;
         };
-        let width = match self.request.output {
-            None => Width::Default,
-            Some(Output::Wide) => Width::Wide,
-            Some(Output::Json | Output::Yaml | Output::Name | Output::Prometheus) => return,
+        let width = if matches!(self.request.output, Some(Output::Wide)) {
+            Width::Wide
+        } else {
+            Width::Default
         };
         for node in snapshot
             .nodes
