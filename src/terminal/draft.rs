@@ -10,7 +10,7 @@ use crate::view::text;
 const SHOW_DELAY: Duration = Duration::from_millis(400);
 
 impl Ui {
-    /// Waits for `work`. If that takes longer and the draft fits the terminal, shows the draft
+    /// Waits for `work`. If that takes longer, shows as much of the draft as fits the terminal
     /// until then.
     ///
     /// # Errors
@@ -25,9 +25,9 @@ impl Ui {
             done = &mut work => return Ok(done),
             () = tokio::time::sleep(SHOW_DELAY) => {}
         }
-        let shown = self.height(draft);
-        if let Some(rows) = shown
-            && self.print(draft)? == Written::All
+        let shown = self.size.now().map(|size| top(draft, size));
+        if let Some((lines, rows @ 1..)) = shown
+            && self.print(&lines)? == Written::All
         {
             let done = work.await;
             // Moves to the first line of the draft and clears everything below.
@@ -36,17 +36,35 @@ impl Ui {
         }
         Ok(work.await)
     }
+}
 
-    /// The number of rows of a screen; `None` if it does not fit, or without a terminal.
-    fn height(&self, screen: &str) -> Option<usize> {
-        let (columns, rows) = self.size.now()?;
-        let wrapped = |line: &str| {
-            text::width(&anstream::adapter::strip_str(line).to_string())
-                .div_ceil(columns.max(1))
-                .max(1)
-        };
-        let height = screen.lines().map(wrapped).sum();
+/// The first lines of a screen, and their number of rows. A line that has scrolled away could not
+/// be erased.
+fn top(screen: &str, (columns, rows): (usize, usize)) -> (String, usize) {
+    let (mut lines, mut used) = (String::new(), 0);
+    for line in screen.split_inclusive('\n') {
+        let width =
+            text::width(&anstream::adapter::strip_str(line.trim_end_matches('\n')).to_string());
+        let height = width.div_ceil(columns.max(1)).max(1);
         // One row is for the cursor, one for the progress line.
-        (height + 2 <= rows).then_some(height)
+        if used + height + 2 > rows {
+            break;
+        }
+        lines.push_str(line);
+        used += height;
+    }
+    (lines, used)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_draft_that_is_too_high_keeps_its_first_lines() {
+        let screen = "down\nwrapped line\nlast\n";
+        assert_eq!(top(screen, (8, 6)), (screen.to_owned(), 4));
+        assert_eq!(top(screen, (8, 5)), ("down\nwrapped line\n".to_owned(), 3));
+        assert_eq!(top(screen, (8, 2)), (String::new(), 0));
     }
 }
