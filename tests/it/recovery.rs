@@ -267,7 +267,12 @@ async fn resume(cluster: &FakeCluster, run: &mut Run) -> Result<(), String> {
     cluster.entries.replace(run.entries.clone());
     let end = run_plan(cluster, &run.plan).await;
     run.entries = cluster.entries.take();
-    outcome(end, &run.plan)
+    let advice = if run.needs_new_plan() {
+        ": run `undo`"
+    } else {
+        ""
+    };
+    outcome(end, &run.plan).map_err(|why| why + advice)
 }
 
 /// Refuses or runs an undo like `workflow/runner/undo.rs`. An undo that stops is abandoned.
