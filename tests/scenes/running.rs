@@ -7,8 +7,9 @@ use std::time::{Duration, Instant};
 
 use tempfile::NamedTempFile;
 
-/// Timeout of a run. The fake server responds immediately, so a longer run hangs.
-const TIMEOUT: Duration = Duration::from_secs(60);
+/// Timeout of a run. The fake server responds immediately, so a longer run hangs. The largest
+/// scenes compute for a minute when six of them share two slow cores.
+const TIMEOUT: Duration = Duration::from_mins(3);
 
 /// The pause between two checks.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
