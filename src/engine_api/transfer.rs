@@ -35,8 +35,8 @@ impl LeaderTransfer {
         match self {
             Self::Manual(hint) => Some(hint),
             Self::OfShards(_) => Some(
-                "the shards elect by themselves; `promote --to POD` makes one member the primary \
-                 of its shards",
+                "the shards elect by themselves; to make one member the primary of its shards, \
+                 pass --to POD",
             ),
             Self::Unknown | Self::ToCandidate(_) | Self::StepDown(_) => None,
         }

@@ -8,7 +8,7 @@ use crate::model::{
     Ending, Gap, Namespace, Resource, Rule, RunState, Snapshot, UnfinishedRun, Workload,
 };
 use crate::plan::{Goal, OnInterruption, Run, RunStatus, Unreadable, WorkloadRef};
-use crate::planner::{self, InEffect};
+use crate::planner::InEffect;
 
 impl Journals<'_> {
     /// The unfinished run, if a failover may abandon it.
@@ -43,9 +43,7 @@ impl Journals<'_> {
         } else if run.was_resumed() && in_effect.has_rejected_primary() {
             RunState::NeedsOldVolumes
         } else {
-            planner::migration_state(run, snapshot)
-                .or_else(|| in_effect.state_without_resume())
-                .unwrap_or(RunState::NeedsResume)
+            in_effect.ending()
         };
 
         let (planned, steps) = (&run.plan.goal, run.plan.step_count());

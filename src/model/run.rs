@@ -108,10 +108,12 @@ pub enum RunState {
     NeedsResume,
     /// It has stopped before a promotion, or cannot be completed, and should be reverted.
     NeedsUndo,
-    /// Its next step is for a member that has other volumes now, and no undo leads past that.
+    /// Its next step can no longer succeed, and no undo leads past that.
     NeedsAbandon,
     /// It is an exchange whose primary fails on the promoted volumes, also after a `resume`.
     NeedsOldVolumes,
+    /// It is a migration past its swap, and somebody has given the member its old volumes again.
+    BackOnOldVolumes,
     /// It is a migration whose member has got another volume, because another user has deleted its
     /// PVC.
     NeedsOverride {

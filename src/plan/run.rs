@@ -411,12 +411,16 @@ impl Run {
         self.on_interruption() == OnInterruption::Expire
     }
 
-    /// Whether it has stopped because its plan is outdated, and an undo makes way for a new one.
-    pub fn needs_new_plan(&self) -> bool {
+    /// Whether it has stopped at a step that its plan can no longer pass.
+    pub fn has_outdated_plan(&self) -> bool {
         let last = self.entries.last().map(|entry| &entry.event);
         matches!(last, Some(JournalEvent::Failed { is_outdated, .. }) if *is_outdated)
             && !self.plan.is_undo()
-            && self.irreversible_reason().is_none()
+    }
+
+    /// Whether its plan is outdated, and an undo makes way for a new one.
+    pub fn needs_new_plan(&self) -> bool {
+        self.has_outdated_plan() && self.irreversible_reason().is_none()
     }
 
     /// Whether the effect of its point of no return may have been sent.

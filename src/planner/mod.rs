@@ -22,8 +22,7 @@ mod tests;
 use crate::model::Objection;
 use crate::plan::Timeout;
 pub use operations::migrate::{
-    Cleanup, Migrate, Strategy, cleanup, ending_users, members_with_leftovers, migrate,
-    migration_state, successor,
+    Cleanup, Migrate, Strategy, cleanup, ending_users, members_with_leftovers, migrate, successor,
 };
 pub use operations::promote::checks::check_failover_permitted;
 pub use operations::promote::recover::{Position, Source, positions};

@@ -74,7 +74,9 @@ impl Proposals<'_> {
             set: &set.meta.uid,
             ..*self
         };
-        let objections = proposals.objections(&request)?;
+        let objections = proposals
+            .objections(&request)
+            .or_else(|| proposals.switchover_objections(&request))?;
         // The other command reads what it needs itself.
         let is_judged = objections.iter().all(|one| one.rule != Rule::NotRead);
         is_judged.then_some((request.name(), objections))

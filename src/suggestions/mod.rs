@@ -348,8 +348,7 @@ impl Checker<'_> {
                 return None;
             }
             Call::Plugin(..) => {
-                let why =
-                    "not before the unfinished run has ended, or is closed with `undo --abandon`";
+                let why = "not before the unfinished run has ended";
                 return self.has_unfinished_run.then(|| why.to_owned());
             }
             Call::Change(_, change) => change,

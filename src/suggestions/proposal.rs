@@ -304,6 +304,24 @@ impl Proposals<'_> {
         Some(objections)
     }
 
+    /// The reasons against the member that a switchover names. [`Self::objections`] leaves this
+    /// out, because the `promote` of a finding must only repair.
+    pub(super) fn switchover_objections(&self, proposal: &Request) -> Option<Vec<Objection>> {
+        let Request::Promote { to: Some(to), .. } = proposal else {
+            return None;
+        };
+        let request = Promote {
+            may_exchange: true,
+            ..Promote::default()
+        };
+        let own = self.situation(self.set)?;
+        let situation = self.situation(&planner::promoted_set(&own, &request).meta.uid)?;
+        match planner::candidates(&situation, &request) {
+            Ok(all) => Some(all.into_iter().find(|one| one.row.pod == *to)?.objections),
+            Err(refusal) => Some(refusal.objections),
+        }
+    }
+
     /// The reasons against a proposal; `None` if it does not apply to any member.
     pub(super) fn objections(&self, proposal: &Request) -> Option<Vec<Objection>> {
         let situation = self.situation(self.set)?;

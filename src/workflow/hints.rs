@@ -82,13 +82,9 @@ pub(crate) fn with_recovery_hints(
         return failure.hint(undo);
     }
 
-    let without_resume = state.state_without_resume();
-    if without_resume == Some(RunState::NeedsUndo) {
-        return failure.hint(undo);
-    }
-    if without_resume == Some(RunState::NeedsAbandon) {
-        let abandon = command("undo --abandon", workload, location);
-        return failure.hint(text!("end the run, and keep its changes: {}", abandon));
+    let instead = hints_instead_of_resume(state, workload, location);
+    if !instead.is_empty() {
+        return instead.into_iter().fold(failure, Failure::hint);
     }
     if let Some(node) = state.awaited_node() {
         let failure = failure.hint(text!("once node/{node} is back, {}", resume));
@@ -119,6 +115,75 @@ pub(crate) fn with_recovery_hints(
     } else {
         failure
     }
+}
+
+/// The hints for a run that a plain `resume` cannot end; none for any other run.
+fn hints_instead_of_resume(
+    state: InEffect<'_>,
+    workload: &WorkloadRef,
+    location: JournalLocation,
+) -> Vec<Text> {
+    let on_volume = |subcommand: &str, volume: &str| {
+        command_with(
+            subcommand,
+            &format!(" --volume {volume}"),
+            workload,
+            location,
+        )
+    };
+    match state.ending() {
+        RunState::NeedsUndo => vec![undo_hint(workload, location)],
+        RunState::NeedsAbandon => vec![text!(
+            "end the run, and keep its changes: {}",
+            command("undo --abandon", workload, location)
+        )],
+        RunState::BackOnOldVolumes => vec![text!(
+            "keep the member on its old volumes, WITHOUT what it has written on the new ones: {}",
+            on_volume("undo", "old")
+        )],
+        RunState::NeedsOverride { way_out, volume } => {
+            // Only an undo can leave a PVC as it is.
+            let keep = if state.run.plan.is_undo() {
+                "resume"
+            } else {
+                "undo"
+            };
+            vec![
+                text!(
+                    "restart the member with its data; its present volume is retained: {}",
+                    on_volume(way_out.subcommand(), &volume.to_string())
+                ),
+                text!(
+                    "or keep it on that volume, WITHOUT its data: {}",
+                    on_volume(keep, "current")
+                ),
+            ]
+        }
+        RunState::Running
+        | RunState::NeedsResume
+        | RunState::NeedsOldVolumes
+        | RunState::Abandoned { .. }
+        | RunState::PrimaryEvicted => Vec::new(),
+    }
+}
+
+/// Adds the other ways out of an unfinished run to the refusal of its undo.
+pub(crate) fn with_alternatives_to_undo(
+    failure: Failure,
+    state: InEffect<'_>,
+    workload: &WorkloadRef,
+    location: JournalLocation,
+) -> Failure {
+    // The fixes of the refusal are the way to an undo that is needed.
+    if state.ending() == RunState::NeedsUndo {
+        return with_last_resort(failure, state, workload, location);
+    }
+    let instead = hints_instead_of_resume(state, workload, location);
+    if !instead.is_empty() {
+        return instead.into_iter().fold(failure, Failure::hint);
+    }
+    let failure = failure.hint(resume_hint(workload, location));
+    with_last_resort(failure, state, workload, location)
 }
 
 /// Adds the hint for a run that can be neither resumed nor simply undone. It leads to no loss as
@@ -157,7 +222,7 @@ pub(crate) fn with_last_resort(
         (Some(WayBack::LastResort | WayBack::Lossless), Some(primary)) if is_paused => text!(
             "if the run cannot continue, start {primary} with its old volumes, WITHOUT what it \
              has written since: {}",
-            command("undo --volume old", workload, location)
+            command_with("undo", " --volume old", workload, location)
         ),
         (Some(WayBack::BehindReplica), Some(primary)) if is_paused => {
             text!("or, if {primary} cannot start, run {}", failover)
@@ -187,13 +252,23 @@ pub(crate) fn abandon_hint(workload: &WorkloadRef, location: JournalLocation) ->
 }
 
 fn command(subcommand: &str, workload: &WorkloadRef, location: JournalLocation) -> CommandLine {
+    command_with(subcommand, "", workload, location)
+}
+
+/// Each of `flags` has a leading space.
+fn command_with(
+    subcommand: &str,
+    flags: &str,
+    workload: &WorkloadRef,
+    location: JournalLocation,
+) -> CommandLine {
     let local = if location == JournalLocation::Local {
         " --journal local"
     } else {
         ""
     };
     kubectl(
-        &format!("stateful {subcommand} {{}} -n {{}}{local}"),
+        &format!("stateful {subcommand} {{}}{flags} -n {{}}{local}"),
         &[&workload.name, &workload.namespace],
     )
 }

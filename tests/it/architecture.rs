@@ -610,3 +610,44 @@ fn only_lone_urls_and_inline_snapshots_may_be_longer() {
     let source = source.join("\n").replace("LONG", &"x".repeat(101));
     assert_eq!(long_lines(&source), [2, 6]);
 }
+
+/// A command with an argument is a `CommandLine`: only that gets the namespace and the context of
+/// its reader, and is planned before it is shown. A name alone may say what a command does.
+#[test]
+fn no_command_of_this_program_stands_in_prose() {
+    const CHANGES: [&str; 15] = [
+        "adopt",
+        "cleanup",
+        "debug",
+        "drain",
+        "migrate",
+        "promote",
+        "rebuild",
+        "recreate",
+        "resize",
+        "restart",
+        "resume",
+        "rollout",
+        "scale-down",
+        "scale-up",
+        "undo",
+    ];
+    let mut found = Vec::new();
+    for file in files("src").iter().filter(|file| file.module() != "cli") {
+        let lines = file
+            .code
+            .iter()
+            .map(|(_, line)| line.trim().trim_end_matches('\\'));
+        let code: String = lines.collect();
+        for name in CHANGES {
+            let forms = [
+                format!("`{name} "),
+                format!("run `{name}`"),
+                format!("use `{name}`"),
+            ];
+            let present = forms.into_iter().filter(|form| code.contains(form));
+            found.extend(present.map(|form| format!("{}: {form}", file.path)));
+        }
+    }
+    assert!(found.is_empty(), "{found:#?}");
+}

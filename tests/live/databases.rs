@@ -32,15 +32,22 @@ fn postgresql_in_two_statefulsets_is_switched_over_and_scaled_down_as_one_databa
     namespace.changes(&["promote", "db-read", "--to", "db-read-1", "--yes"]);
     assert_eq!(service_target(&namespace), "db-read-1");
     writer.until_more();
-    namespace.refuses(
-        &["scale-down", "db-read", "--by", "1"],
-        &["db-read-1 is the primary"],
+    let refused = namespace.try_job("scale-down db-read --by 1");
+    assert!(
+        refused.code == 4 && refused.stderr.contains("db-read-1 is the primary"),
+        "{refused:?}"
+    );
+    let promote = namespace.printed(&refused.stderr, "promote");
+    assert_eq!(
+        promote.as_deref(),
+        Some("promote db-read --to db-0"),
+        "{refused:?}"
     );
     namespace.refuses(
         &["scale-down", "db", "--replicas", "0", "--to-zero"],
         &["may wait for db-0 when they start"],
     );
-    namespace.changes(&["promote", "db", "--to", "db-0", "--yes"]);
+    namespace.job(&promote.unwrap());
     writer.until_more();
     assert_nothing_lost(&namespace, "db-0", &writer.end());
     proves("the primary role moves to another StatefulSet and back without a lost write");

@@ -97,36 +97,16 @@ impl Case<'_> {
         self.write();
     }
 
-    /// The arguments of the command that `status` suggests for the unfinished run. An override is
-    /// named only by the refusal.
+    /// The arguments of the command that `status` suggests for the unfinished run.
     fn suggestion(&self) -> Option<Vec<String>> {
         let report = self.of.namespace.report("web", &[]);
         let finding = report["findings"]
             .as_array()?
             .iter()
             .find(|finding| finding["code"] == "unfinished-run")?;
-        if let Some(action) = finding["options"][0]["action"]
-            .as_str()
-            .filter(|action| action.contains("override"))
-        {
-            let command = action.split('`').nth(1).unwrap_or("no command");
-            let refusal = self
-                .of
-                .namespace
-                .stateful(&[command, "web", "--yes"])
-                .stderr;
-            let named = refusal
-                .split_once(&format!("`{command} --volume "))
-                .map_or("no override", |(_, named)| named);
-            let check = named.split('`').next().unwrap_or_default();
-            return Some(
-                [command, "web", "--volume", check, "--yes"]
-                    .map(str::to_owned)
-                    .into(),
-            );
-        }
         let words = finding["next"]
             .as_str()
+            .or(finding["options"][0]["command"].as_str())
             .unwrap_or("no command")
             .split(' ')
             .skip(2)

@@ -40,6 +40,26 @@ fn break_rollout(namespace: &Namespace, fields: &str, why: &str) -> Vec<String> 
 }
 
 #[test]
+fn a_stuck_rollout_of_an_unverified_engine_goes_back_with_kubectl() {
+    let namespace = Namespace::new("unverified");
+    namespace.start(
+        &plain_set("q", 3, "  podManagementPolicy: Parallel"),
+        "q",
+        3,
+    );
+    break_rollout(&namespace, BROKEN_IMAGE, "ErrImageNeverPull");
+    namespace.until_found("q", "rollout-stuck");
+    let report = namespace.report("q", &["--engine", "vault"]);
+    let action = &finding(&report, "rollout-stuck")["options"][0]["action"];
+    let undo = action.as_str().and_then(|text| text.split('`').nth(1));
+    let undo = undo.unwrap_or_else(|| panic!("no command: {action}"));
+    namespace.type_line(&undo.replace("NUMBER", "1"));
+    let image = namespace.field("statefulset/q", "{.spec.template.spec.containers[0].image}");
+    assert_eq!(image, "docker.io/library/busybox:1");
+    proves(format!("`{undo}` restores the template"));
+}
+
+#[test]
 fn rollouts_that_are_stuck_at_a_broken_image_or_probe_go_back_or_on() {
     for policy in ["OrderedReady", "Parallel"] {
         let namespace = Namespace::new(&policy.to_lowercase());

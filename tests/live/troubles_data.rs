@@ -62,6 +62,33 @@ fn the_data_returns_from_an_unused_pvc_and_from_an_unused_directory() {
 }
 
 #[test]
+fn the_data_follows_a_claim_template_that_was_renamed() {
+    let namespace = Namespace::new("renamed-template");
+    let database = Single::POSTGRES;
+    database.start(&namespace, &database.manifest());
+    namespace
+        .kubectl(&["delete", "statefulset/db", "--cascade=orphan"])
+        .ok();
+    let changes = [
+        ("{name: data, mountPath", "{name: store, mountPath"),
+        ("metadata: {name: data}", "metadata: {name: store}"),
+        (
+            "  replicas: 1",
+            "  replicas: 1\n  updateStrategy: {type: OnDelete}",
+        ),
+    ];
+    namespace.apply(&edited(&database.manifest(), &changes));
+    let screen = namespace.until_plain_status_shows("still uses pvc/data-db-0");
+    let adopt = namespace.printed(&screen, "adopt");
+
+    namespace.kubectl(&["delete", "pod", "db-0"]).ok();
+    namespace.until_field("pod/db-0", READY, "True");
+    namespace.job(&adopt.unwrap_or_else(|| panic!("no command: {screen}")));
+    database.assert_serves(&namespace, Single::PASSWORD);
+    proves("the next pod gets the data of the former PVC by the printed command");
+}
+
+#[test]
 fn a_reinstallation_gets_its_released_pv() {
     let namespace = Namespace::new("static-pv");
     let database = Single::POSTGRES;

@@ -361,6 +361,24 @@ fn a_pod_that_is_being_replaced_for_a_new_template_is_awaited() {
 }
 
 #[test]
+fn the_undo_of_a_shell_without_a_copy_names_an_earlier_copy_while_that_exists() {
+    let scene = single();
+    scene.run(&WITH_COPY).expect_exit(0);
+    run(&scene, "debug db-0 --yes").expect_exit(0);
+    let refused = run(&scene, "undo db --yes").expect_exit(4);
+    let line = crate::hints::hinted(&refused, "undo db --run");
+    let undo = line.trim_start_matches("kubectl stateful ");
+    assert!(scene.cluster(|cluster| has_write(cluster, EDIT)));
+    run(&scene, &format!("{undo} --yes --allow data-loss")).expect_exit(0);
+    assert!(!scene.cluster(|cluster| has_write(cluster, EDIT)));
+
+    run(&scene, "cleanup db --yes --allow data-loss").expect_exit(0);
+    run(&scene, "debug db-0 --yes").expect_exit(0);
+    let refused = run(&scene, "undo db --yes").expect_exit(4);
+    assert!(!refused.contains("--run"), "{refused:?}");
+}
+
+#[test]
 fn a_deleted_copy_is_not_restored() {
     let scene = single();
     scene.run(&WITH_COPY).expect_exit(0);

@@ -546,7 +546,7 @@ fn no_step_waits_for_a_candidate_that_was_scaled_away() {
     scene.patch("statefulsets/db", json!({"spec": {"replicas": 2}}));
     let stopped = type_command(&scene, "resume db").expect_exit(5);
     assert!(
-        stopped.contains("db-2 was removed by a scale-down"),
+        stopped.contains("db-2 was removed by a scale-down") && stopped.contains("undo --abandon"),
         "{stopped:?}"
     );
     type_command(&scene, ABANDON).expect_exit(0);

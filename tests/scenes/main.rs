@@ -163,6 +163,7 @@ mod upgrades;
 mod vault;
 mod wal_archive;
 mod watch;
+mod ways_out;
 mod yugabytedb;
 
 /// Reads recorded output: `rabbitmq/4.0.5/queues-healthy.txt`.

@@ -10,7 +10,7 @@ use crate::running::Output;
 use crate::scene::Scene;
 use crate::scheduler::local_volume;
 
-const UNDO: [&str; 4] = ["undo", "db", "--yes", "--take-over"];
+pub(crate) const UNDO: [&str; 4] = ["undo", "db", "--yes", "--take-over"];
 
 pub(crate) const RESUME: [&str; 4] = ["resume", "db", "--yes", "--take-over"];
 
@@ -49,7 +49,7 @@ fn objects(scene: &Scene) -> Vec<Value> {
 }
 
 /// The PV of the member.
-fn volume(scene: &Scene) -> String {
+pub(crate) fn volume(scene: &Scene) -> String {
     format!(
         "persistentvolumes/{}",
         scene.object("persistentvolumeclaims/data-db-0")["spec"]["volumeName"]
@@ -123,7 +123,7 @@ fn run_and_drain(scene: &Scene, node: &str) {
     scene.cluster(|cluster| cluster.remove(POD));
 }
 
-fn has_copied_last_changes(cluster: &Cluster) -> bool {
+pub(crate) fn has_copied_last_changes(cluster: &Cluster) -> bool {
     cluster.disks.final_passes > 0 && cluster.find(WRITER).is_none()
 }
 

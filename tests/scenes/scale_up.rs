@@ -130,7 +130,7 @@ fn etcd_member_is_added_as_a_learner_on_an_empty_volume_and_promoted() {
     );
     assert_eq!(members.lock().unwrap()[2]["isLearner"], false);
     let undo = scene.run(&["undo", "etcd", "--yes"]).expect_exit(4);
-    assert!(undo.contains("`scale-down` removes it"), "{undo:?}");
+    assert!(undo.contains("remove the new members with"), "{undo:?}");
 }
 
 #[test]

@@ -29,7 +29,7 @@ spec:
 type Changes<'a> = &'a [(&'a str, &'a str)];
 
 /// The manifest with each text replaced wherever it is.
-fn changed(changes: Changes<'_>) -> String {
+pub(crate) fn changed(changes: Changes<'_>) -> String {
     changes
         .iter()
         .fold(format!("{MANIFEST}{POLICY}"), |manifest, (old, new)| {

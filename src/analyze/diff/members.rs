@@ -229,7 +229,7 @@ fn restarted(update: &Update<'_>, new: &Workload) -> Option<Prediction> {
     } else {
         let freeze = running.plugin(Request::FreezeRollout(old.name()));
         finding.option(
-            "to restart by roles, freeze them, upgrade, and run `rollout`",
+            "to restart by roles, freeze them before the upgrade",
             freeze,
         )
     })

@@ -15,8 +15,8 @@ use crate::model::{
 use crate::phrase::{CommandLine, Flags, Text, kubectl, text};
 
 /// What this program does for a database in a Deployment.
-pub(crate) const WAY_OUT: &str = "no command changes a Deployment; `migrate pvc/NAME` moves its \
-    volume while it is stopped, and `adopt` gives that to a StatefulSet: docs/commands/adopt.md, \
+pub(crate) const WAY_OUT: &str = "no command changes a Deployment; its volume can be moved while \
+    it is stopped, or given to a StatefulSet: docs/commands/adopt.md, \
     \"From a Deployment to a StatefulSet\"";
 
 /// A Deployment whose database server mounts a PVC.

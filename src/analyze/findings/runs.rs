@@ -150,6 +150,12 @@ pub(crate) fn find(
     findings: &mut Vec<Finding>,
 ) {
     let set = || context.workload.name();
+    let undo_to_old_volumes = || {
+        Command::from(Call::Line(kubectl(
+            "stateful undo {} --volume old -n {}",
+            &[&set(), &context.namespace()],
+        )))
+    };
     find_pods_behind_fence(context, findings);
     let runs = context.index.runs().unwrap_or_default();
     // A run has its journal at one StatefulSet, but may hold and fence the members of all.
@@ -223,12 +229,22 @@ pub(crate) fn find(
             ),
             RunState::NeedsUndo => stopped(Request::Undo(set())),
             RunState::NeedsAbandon => {
+                // The evidence has the reason of a run that has failed.
+                let why = match run.reason {
+                    Some(_) => "it can be neither continued nor undone",
+                    None => "its next step is for a member whose PVCs were deleted",
+                };
                 finding(severity, Code::UnfinishedRun, "has an unfinished run")
-                    .why(format!(
-                        "its next step is for a member whose PVCs were deleted; changes still in \
-                     effect: {changes}"
-                    ))
+                    .why(format!("{why}; changes still in effect: {changes}"))
                     .next(context.plugin(Request::Abandon(set())))
+            }
+            RunState::BackOnOldVolumes => {
+                finding(severity, Code::UnfinishedRun, "has an unfinished run")
+                    .why("the member has its old volumes again, and may have written data there")
+                    .option(
+                        "keep it there, WITHOUT what it has written on the new ones",
+                        undo_to_old_volumes(),
+                    )
             }
             RunState::NeedsOldVolumes => {
                 let unfinished = finding(
@@ -236,16 +252,12 @@ pub(crate) fn find(
                     Code::UnfinishedRun,
                     "has an unfinished run",
                 );
-                let undo = kubectl(
-                    "stateful undo {} --volume old -n {}",
-                    &[&set(), &context.namespace()],
-                );
                 unfinished
                     .why("the primary runs on the promoted volumes, and `resume` has failed there")
                     .option(
                         "if it lacks its data, return to its old volumes, WITHOUT what it has \
                          written since",
-                        Command::from(Call::Line(undo)),
+                        undo_to_old_volumes(),
                     )
                     .option(
                         "otherwise repair it, and continue",

@@ -317,10 +317,10 @@ fn is_removed(name: &str, id: &str, probed_pods: &ProbedPods<'_>) -> Verdict {
             Ok(ring) => {
                 if let Some(node) = ring.node(id) {
                     if let Some(cleaning) = probed_pods.iter().find(runs_cleanup) {
-                        return Verdict::broken(format!(
+                        return Verdict::outdated(format!(
                             "nodetool cleanup is running on {} and deletes data that {name} \
-                             streams: keep the PVC of {name} (`undo --abandon` closes this run), \
-                             and run a repair after the decommission",
+                             streams: keep the PVC of {name}, and run a repair after the \
+                             decommission",
                             cleaning.pod.meta.name
                         ));
                     }

@@ -16,7 +16,7 @@ use crate::engine_api::removal::{no_resync, none_remaining};
 use crate::engine_api::voting_group::is_majority;
 use crate::engine_api::{ProbeAnswers, Rebuild, RebuildRequest};
 use crate::model::{Objection, PodName, Rule, Verdict};
-use crate::phrase::few;
+use crate::phrase::{few, kubectl, text};
 
 /// Plans the replacement of a server.
 pub(super) fn rebuild(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Rebuild {
@@ -165,10 +165,15 @@ fn check_only_replicas(probed_pods: &ProbedPods<'_>, name: &PodName) -> Option<O
         "no other server that responds has a replica of {}",
         few(&lost)
     );
-    let fix = if own.is_some() {
-        "add replicas with `nats stream edit STREAM --replicas 3`, or keep the data with `migrate`"
-    } else {
-        "bring the server back, or restore these streams from a backup afterwards"
+    let fix = match probed_pods.named(name.as_str()).filter(|_| own.is_some()) {
+        Some(probed) => text!(
+            "add replicas with `nats stream edit STREAM --replicas 3`, or keep the data with {}",
+            kubectl(
+                "stateful migrate {} -n {}",
+                &[name, &probed.pod.meta.namespace]
+            )
+        ),
+        None => "bring the server back, or restore these streams from a backup afterwards".into(),
     };
     Some(
         Rule::NoDrain

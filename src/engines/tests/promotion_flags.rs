@@ -296,7 +296,7 @@ impl Case {
         }
         // Peers have no primary that could fail. Their fix names a whole command instead of a flag.
         assert!(
-            has_fix(refusal, "`promote --to POD`"),
+            has_fix(refusal, "pass --to POD"),
             "{flag} is refused for another reason: {refusal:?}"
         );
         "peers"

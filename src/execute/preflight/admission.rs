@@ -43,7 +43,7 @@ const VSPHERE_WEBHOOK: &str = "validation.csi.vsphere.vmware.com";
 const EXCEPTION_HINT: &str = "ask the owner of that policy to allow the request";
 
 const RESIZE_HINT: &str = "a resize in place needs Kubernetes 1.33, and cannot change the QoS \
-    class; `rollout` applies any template";
+    class; change the pod template instead (docs/commands/restart.md)";
 
 /// The result for one need.
 #[derive(Default)]

@@ -10,7 +10,7 @@ use crate::model::{Claim, NodeName, Pod, PodName, Resource, RunState, Snapshot, 
 use crate::plan::{
     AdoptionStage, Effect, JournalEvent, ObjectRef, Paused, Progress, Rebinding, Run, Stage,
 };
-use crate::planner::migration_state;
+use crate::planner::operations::migrate::migration_state;
 
 /// A run together with its cluster.
 #[derive(Clone, Copy)]
@@ -78,7 +78,7 @@ impl<'a> InEffect<'a> {
             .snapshot
             .and_then(|snapshot| migration_state(self.run, snapshot))
         {
-            Some(RunState::NeedsOverride { .. }) => None,
+            Some(RunState::NeedsOverride { .. } | RunState::BackOnOldVolumes) => None,
             Some(RunState::NeedsUndo) => Some(WayOut::Undo),
             Some(_) => Some(WayOut::Resume),
             None if self.run.must_continue_for_writes() => Some(WayOut::Resume),

@@ -2,6 +2,7 @@
 //! are above the commands.
 
 pub(super) mod checks;
+mod ending;
 pub(super) mod in_effect;
 mod replaced;
 pub(super) mod requests;

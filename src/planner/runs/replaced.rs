@@ -6,14 +6,11 @@ use crate::model::{PodName, Resource, RunState};
 use crate::plan::{Effect, OnFailure, Plan, Progress, Step, Touch, When};
 
 impl InEffect<'_> {
-    /// What ends a run that `resume` cannot end because of such a member, or of its outdated plan.
-    /// A pause has its own way out of the former.
-    pub fn state_without_resume(&self) -> Option<RunState> {
+    /// What ends a run that `resume` cannot end because of such a member. A pause has its own way
+    /// out.
+    pub(super) fn state_with_replaced_member(&self) -> Option<RunState> {
         let (run, plan) = (self.run, &self.run.plan);
-        if run.needs_new_plan() {
-            return Some(RunState::NeedsUndo);
-        }
-        if self.paused_writes().is_some() || !self.claims_in_replacement().is_empty() {
+        if !self.may_be_abandoned() {
             return None;
         }
         let next = run.steps_done();

@@ -10,6 +10,7 @@ use crate::plan::{
     StoppedMember, Timeout, Undo, UndoRules, VolumeChoice, VolumeIs, When,
 };
 use crate::planner::operations::adopt::ReplicaUndo;
+use crate::planner::operations::migrate;
 use crate::planner::parts::downtime::{self, Downtime, Start, Work};
 use crate::planner::parts::draft::Draft;
 use crate::planner::parts::hold;
@@ -590,10 +591,17 @@ pub fn check_reversible(run: &Run, undo: &Plan, cost: Option<WayBack>) -> Option
     }
 
     let objection = objection.detail(why);
-    if can_return {
-        return Some(
-            objection.fix("to start it with its older data on its old node, pass --volume old"),
+    if let Goal::ScaleUp { from, .. } = goal
+        && !run.is_unfinished()
+    {
+        let scale_down = kubectl(
+            "stateful scale-down {} --replicas {} -n {}",
+            &[&set.name, from, &set.namespace],
         );
+        return Some(objection.fix(text!("remove the new members with {}", scale_down)));
+    }
+    if can_return {
+        return Some(objection.fix(migrate::RETURN_TO_OLD));
     }
     Some(objection)
 }
@@ -617,10 +625,14 @@ pub fn undo_risks(run: &Run, undo: &Plan) -> Vec<Objection> {
         objections.push(rule.permanent(why).fix(condition));
     }
 
-    // The notes then list the steps that cannot be undone, and there are no others.
-    if undo.phases.is_empty() && !undo.notes.is_empty() {
+    if reverts_nothing(undo) {
         objections
             .push(Rule::Irreversible.permanent(Text::join(&undo.notes, "; ").without_flags()));
     }
     objections
+}
+
+/// Whether a run has made changes, and none of them can be undone. The notes then list them.
+pub(super) fn reverts_nothing(undo: &Plan) -> bool {
+    undo.phases.is_empty() && !undo.notes.is_empty()
 }

@@ -3,7 +3,8 @@
 use crate::failure::{Failure, FailureKind};
 use crate::journal::Journals;
 use crate::model::Workload;
-use crate::plan::{Goal, Run, RunStatus, Sequence, VolumeChoice};
+use crate::phrase::{Text, kubectl, text};
+use crate::plan::{Goal, Plan, Run, RunStatus, Sequence, SetChange, VolumeChoice};
 use crate::workflow::hints::resume_hint;
 use crate::workflow::runner::Runner;
 use crate::workflow::runs::{Action, select_run};
@@ -76,18 +77,13 @@ pub(crate) async fn run(
             run.plan.goal
         );
         let hint = if run.is_unfinished() {
-            resume_hint(&journals.workload, journals.location)
-        } else if run
-            .plan
-            .recreation()
-            .is_some_and(|one| one.fields().is_some())
-        {
-            "`recreate` with the former manifests returns to the old fields".into()
+            Some(resume_hint(&journals.workload, journals.location))
         } else {
-            "`migrate` with --size or --storage-class copies the data back to volumes as before"
-                .into()
+            way_back_from_recreation(&run.plan)
         };
-        return Err(Failure::refused(message).hint(hint));
+        return Err(hint
+            .into_iter()
+            .fold(Failure::refused(message), Failure::hint));
     }
     // The return to a copy of `debug` is planned from the current state, whatever was abandoned.
     if run.is_closed() && !run.has_nothing_to_revert() && run.restorable().is_none() {
@@ -103,4 +99,26 @@ pub(crate) async fn run(
             Box::pin(runner.undo(&run, runner.settings.choices(volume, None), &journals)).await;
     }
     runner.refusal_with_outage(result, &journals).await
+}
+
+/// The change that reverts a recreation. No journal has the former manifests, size or class.
+fn way_back_from_recreation(plan: &Plan) -> Option<Text> {
+    let set = &plan.workload;
+    let line = |words: &str| {
+        kubectl(
+            &format!("stateful {words} -n {{}}"),
+            &[&set.name, &set.namespace],
+        )
+    };
+    let SetChange::Volume(volume) = &plan.recreation()?.change else {
+        let recreate = line("recreate {} -f FILE");
+        return Some(text!("return to the former manifests with {}", recreate));
+    };
+    let size = volume.bytes.map_or("", |_| " --size SIZE");
+    let class = volume
+        .class
+        .as_ref()
+        .map_or("", |_| " --storage-class CLASS");
+    let migrate = line(&format!("migrate {{}}{size}{class}"));
+    Some(text!("copy the data to volumes as before with {}", migrate))
 }

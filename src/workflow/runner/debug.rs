@@ -4,6 +4,7 @@ use super::{Runner, run_id};
 use crate::execute::effects::debug::Debugger;
 use crate::execute::{ExecutionTarget, LiveCluster};
 use crate::failure::Failure;
+use crate::journal::Journals;
 use crate::model::{Objection, Rule};
 use crate::phrase::{Text, kubectl, text};
 use crate::plan::{DebugStage, DebugTarget, Effect, Plan, RequiredReads, Run};
@@ -51,21 +52,41 @@ impl Runner<'_> {
             objections,
         ))
     }
-}
 
-/// Refuses the undo of a finished run without a copy, which would only repeat its last steps.
-pub(super) fn require_copy(run: &Run) -> Result<(), Failure> {
-    if run.plan.debug_target().is_none() || run.is_unfinished() || run.restorable().is_some() {
-        return Ok(());
+    /// Refuses the undo of a finished run without a copy, which would only repeat its last steps.
+    pub(super) async fn require_copy(
+        &self,
+        run: &Run,
+        journals: &Journals<'_>,
+    ) -> Result<(), Failure> {
+        if run.plan.debug_target().is_none() || run.is_unfinished() || run.restorable().is_some() {
+            return Ok(());
+        }
+        let failure = Failure::refused(format!("\"{}\" has made no copy", run.plan.goal));
+        let runs = journals.runs().await?;
+        let with_copy = runs
+            .readable()
+            .rev()
+            .find_map(|other| Some((other, other.restorable()?)));
+        let Some((other, target)) = with_copy else {
+            return Err(failure);
+        };
+
+        let (_, objections) = Box::pin(self.plan_restore(other, target)).await?;
+        if !objections.iter().all(Objection::can_be_overridden) {
+            return Err(failure);
+        }
+        let (set, id) = (&run.plan.workload, &other.plan.id);
+        let undo = kubectl(
+            "stateful undo {} --run {} -n {}",
+            &[&set.name, id, &set.namespace],
+        );
+        Err(failure.hint(text!(
+            "to return {} to its files from before run {id}, run {}",
+            target.member,
+            undo
+        )))
     }
-    let set = &run.plan.workload;
-    let history = kubectl("stateful history {} -n {}", &[&set.name, &set.namespace]);
-    Err(
-        Failure::refused(format!("\"{}\" has made no copy", run.plan.goal)).hint(text!(
-            "`undo --run` restores the copy of an earlier run; {} lists them",
-            history
-        )),
-    )
 }
 
 /// What `resume` and `undo` do with a run that has stopped during its shell.

@@ -52,7 +52,12 @@ impl Runner<'_> {
                 hints.push(hint);
             }
         }
-        hints.extend(way_back);
+        for hint in way_back {
+            let command = hint.first_command();
+            if command.is_none() || hints.iter().all(|known| known.first_command() != command) {
+                hints.push(hint);
+            }
+        }
         failure.hints = hints;
         failure
     }

@@ -7,9 +7,9 @@ use crate::execute::effects::hold;
 use crate::execute::preflight::Remaining;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::Journals;
-use crate::model::Objection;
+use crate::model::{Objection, RunState};
 use crate::plan::{
-    Consent, Goal, JournalEvent, OUTDATED_DATA_LOSS, Plan, Run, Stage, VolumeChoice,
+    Consent, Goal, JournalEvent, OUTDATED_DATA_LOSS, Plan, Run, RunStatus, Stage, VolumeChoice,
 };
 use crate::planner::{self, Choices, InEffect};
 use crate::view::{Screen, foreign, plan};
@@ -60,6 +60,7 @@ impl Runner<'_> {
             let message = "--max-downtime applies only to a migration that copies volumes";
             return Err(Failure::new(FailureKind::Usage, message));
         }
+        self.require_valid_plan(run, journals).await?;
         let footprint = run.footprint();
         let scope = accept(
             overrides,
@@ -148,6 +149,26 @@ impl Runner<'_> {
         let journal = journals.reopen(run, JournalEvent::Resumed).await?;
         self.adopt_held_pods(approved.plan()).await;
         Box::pin(self.run_steps(&approved, journal, journals, interrupt)).await
+    }
+
+    /// Refuses a run whose plan became outdated after a change that lasts. The cause may have left
+    /// no trace, and its next steps may delete the only complete copy.
+    async fn require_valid_plan(&self, run: &Run, journals: &Journals<'_>) -> Result<(), Failure> {
+        let (RunStatus::Stopped { why, .. }, true) = (run.status(), run.has_outdated_plan()) else {
+            return Ok(());
+        };
+        let snapshot = self.read_objects(&run.plan).await;
+        let state = InEffect::of(run, snapshot.as_ref());
+        if state.ending() != RunState::NeedsAbandon {
+            return Ok(());
+        }
+        let message = format!("run {} cannot continue: {why}", run.plan.id);
+        Err(with_recovery_hints(
+            Failure::refused(message),
+            state,
+            &journals.workload,
+            journals.location,
+        ))
     }
 
     /// Refuses to delete the PVC of a primary that a quota would not let it have again, while the

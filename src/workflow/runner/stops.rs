@@ -81,7 +81,7 @@ impl Runner<'_> {
             && run.progress(swap) != Progress::Done
         {
             self.context.ui.warn(&format!(
-                "if {} is down, it stays down until you run `resume` or `undo`",
+                "if {} is down, it stays down until this run has ended",
                 relocation.member
             ));
         }
@@ -96,7 +96,8 @@ impl Runner<'_> {
             && run.irreversible_reason().is_none()
         {
             self.context.ui.warn(
-                "if the StatefulSet is deleted, its pods have no controller until you run `resume`",
+                "if the StatefulSet is deleted, its pods have no controller until the run \
+                 continues",
             );
         }
         let snapshot = self.read_objects(&run.plan).await;

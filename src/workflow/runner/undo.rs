@@ -13,7 +13,7 @@ use crate::plan::{
 };
 use crate::planner::{self, Choices, InEffect};
 use crate::view::{Screen, foreign, plan};
-use crate::workflow::hints::{accept, resume_hint};
+use crate::workflow::hints::{accept, with_alternatives_to_undo};
 
 /// Names a member that accepts writes, or may, instead of the given primary.
 pub(super) type FindWriter = fn(&Plan, &Snapshot, &PodName) -> Option<String>;
@@ -26,7 +26,7 @@ impl Runner<'_> {
         choices: Choices,
         journals: &Journals<'_>,
     ) -> Result<(), Failure> {
-        super::debug::require_copy(run)?;
+        Box::pin(self.require_copy(run, journals)).await?;
         if run.has_nothing_to_revert() {
             return self.undo_restart(run, journals).await;
         }
@@ -54,8 +54,13 @@ impl Runner<'_> {
                 .await?;
             match accept(overrides, objections) {
                 Err(failure) if run.is_unfinished() => {
-                    let failure = failure.hint(resume_hint(&journals.workload, journals.location));
-                    Err(self.with_last_resort(failure, run, journals).await)
+                    let snapshot = self.read_objects(&run.plan).await;
+                    Err(with_alternatives_to_undo(
+                        failure,
+                        InEffect::of(run, snapshot.as_ref()),
+                        &journals.workload,
+                        journals.location,
+                    ))
                 }
                 result => result,
             }
@@ -294,8 +299,7 @@ impl Runner<'_> {
         let closed = close(undo_run, JournalEvent::Abandoned, journals).await;
         if closed.is_ok() {
             self.context.ui.warn(
-                "the run has passed its point of no return in the meantime: only `resume` is \
-                 possible",
+                "the run has passed its point of no return in the meantime, and is not undone",
             );
         }
     }
@@ -311,9 +315,14 @@ impl Runner<'_> {
             .filter(|rolling| rolling.kind.is_rollout())
             .map(|_| {
                 let history = kubectl("rollout history statefulset/{} -n {}", &[name, namespace]);
+                let back = kubectl(
+                    "stateful rollout {} --to-revision NUMBER -n {}",
+                    &[name, namespace],
+                );
                 text!(
-                    "`rollout --to-revision` returns to an earlier template; {} lists them",
-                    history
+                    "{} lists the earlier templates, and {} returns to one",
+                    history,
+                    back
                 )
             });
         let uncordon = |drain: &Drain| {

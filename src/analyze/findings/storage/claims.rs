@@ -1,5 +1,7 @@
 //! Findings about the PVCs of ordinals.
 
+use std::fmt::Display;
+
 use super::older_data;
 use crate::analyze::facts::context::{ClaimContext, OrdinalContext, SetContext};
 use crate::analyze::facts::owners;
@@ -8,7 +10,7 @@ use crate::model::{
     Change, Claim, ClaimTemplate, Code, Command, Event, Expansion, Finding, Form, Request,
     Resource, Severity, StorageClass, Variant, Verb, Volume, VolumeSource,
 };
-use crate::phrase::{self, text};
+use crate::phrase::{self, kubectl, text};
 
 /// An expansion that takes longer is reported as stuck.
 const EXPANSION_SECONDS: i64 = 600;
@@ -33,7 +35,7 @@ pub(crate) fn find(context: &SetContext<'_>, findings: &mut Vec<Finding>) {
                 Some(claim) => check_claim(context, ordinal, pvc, claim, findings),
                 // The controller creates the PVC of a new ordinal together with its pod.
                 None if ordinal.pod.is_some() || (ordinal.wanted && has_higher) => {
-                    report_missing(ordinal, pvc, findings);
+                    report_missing(context, ordinal, pvc, findings);
                 }
                 None => {}
             }
@@ -76,6 +78,7 @@ fn check_claim(
 }
 
 fn report_missing(
+    context: &SetContext<'_>,
     ordinal: &OrdinalContext<'_>,
     pvc: &ClaimContext<'_>,
     findings: &mut Vec<Finding>,
@@ -94,19 +97,21 @@ fn report_missing(
     if let Some(former) = former
         && pvc.template.is_some()
     {
-        findings.push(
-            finding
-                .evidence(format!("{} still uses pvc/{}", ordinal.name, former.name))
-                .why("its next pod starts empty, on a new PVC")
-                .option("give the volumeClaimTemplate its former name again", None)
-                .option(
-                    format!(
-                        "or stop the clients, replace the pod, and `adopt` pvc/{}",
-                        former.name
-                    ),
-                    None,
-                ),
-        );
+        let mut finding = finding
+            .evidence(format!("{} still uses pvc/{}", ordinal.name, former.name))
+            .why("its next pod starts empty, on a new PVC")
+            .option("give the volumeClaimTemplate its former name again", None);
+        let from = VolumeSource::Claim(former.name.clone());
+        if let Some(adopt) = older_data::adopt(context, &ordinal.name, from) {
+            // Only the next pod has a PVC that can get the data.
+            let action = text!(
+                "or stop the clients, delete {}, and give its next pod that data with {}",
+                ordinal.name,
+                adopt.line()
+            );
+            finding = finding.option(action, None);
+        }
+        findings.push(finding);
         return;
     }
     findings.push(match (ordinal.pod, pvc.template) {
@@ -275,6 +280,26 @@ fn most_relevant_event<'a>(context: &SetContext<'a>, claim: &'a Claim) -> Option
     events.max_by_key(|event| (event.severity == "Warning", event.last_seen))
 }
 
+/// Adds the ways past a size that the driver refuses. It does not say which size it would accept.
+fn with_other_volumes(context: &SetContext<'_>, pvc: &ClaimContext<'_>, found: Finding) -> Finding {
+    let set = context.workload;
+    let line = |words: &str| {
+        let mut template = format!("stateful {words}");
+        let mut values: Vec<&dyn Display> = vec![&set.meta.name];
+        if let Some(own) = pvc.template.filter(|_| set.claim_templates.len() > 1) {
+            template += " --pvc {}";
+            values.push(&own.name);
+        }
+        values.push(&set.meta.namespace);
+        kubectl(&(template + " -n {}"), &values)
+    };
+    let resize = line("resize {} --size SIZE");
+    let migrate = line("migrate {} --storage-class CLASS");
+    found
+        .option(text!("request less with {}", resize), None)
+        .option(text!("or copy the data with {}", migrate), None)
+}
+
 fn check_resize(
     context: &SetContext<'_>,
     pvc: &ClaimContext<'_>,
@@ -306,11 +331,8 @@ fn check_resize(
     };
     Some(match (state, failed, not_expandable) {
         (Expansion::Infeasible(why), ..) => {
-            finding(Severity::Warning, format!("resizing is impossible: {why}")).option(
-                "request less with `resize --size`, or copy the data with `migrate \
-                 --storage-class`",
-                None,
-            )
+            let finding = finding(Severity::Warning, format!("resizing is impossible: {why}"));
+            with_other_volumes(context, pvc, finding)
         }
         (Expansion::Failing(why), ..) | (_, Some(why), _) => {
             finding(Severity::Warning, format!("resizing failed: {why}"))

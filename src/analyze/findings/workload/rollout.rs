@@ -236,20 +236,26 @@ fn stuck_finding(context: &SetContext<'_>, command: Option<&Command>) -> Option<
     // broken, too.
     let (action, rollback) = match command {
         // The finding about the pod has the way back.
-        Some(_) if last_change::of(context, ordinal).is_some() => ("correct it", None),
+        Some(_) if last_change::of(context, ordinal).is_some() => ("correct it".into(), None),
         _ if has_upgraded_member(context) => (
-            "correct it; do not go back, because a member already runs the new image",
+            "correct it; do not go back, because a member already runs the new image".into(),
             None,
         ),
         Some(_) => (
-            "go back",
+            "go back".into(),
             Some(context.plugin(Request::Rollout {
                 set: context.workload.name(),
                 revision: Some(previous.clone()),
             })),
         ),
         None => (
-            "correct it, or run `rollout undo --to-revision` with the number of the last good one",
+            text!(
+                "correct it, or run {} with the number of the last good one",
+                phrase::kubectl(
+                    "rollout undo statefulset/{} --to-revision NUMBER -n {}",
+                    &[set, &context.namespace()]
+                )
+            ),
             Some(context.read(Verb::Get, "controllerrevision {}", &[previous])),
         ),
     };
@@ -259,7 +265,7 @@ fn stuck_finding(context: &SetContext<'_>, command: Option<&Command>) -> Option<
     .evidence(reason)
     .why("the controller does not replace it, even after the template is corrected")
     .option(
-        format!("if the new template is the cause, {action}"),
+        text!("if the new template is the cause, {}", action),
         rollback,
     );
     Some(match command {

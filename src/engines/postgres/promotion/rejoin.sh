@@ -95,11 +95,10 @@ elif [ ! -e "$converted" ]; then
     bin=$(dirname "$(command -v pg_rewind)")
     open_wal "$dir" "$bin"
     count_commits "$replicated_end"
-    way_out="\`rebuild\` keeps it, and \`promote --to ${primary_host%%.*}\` discards them"
     if [ "$wal_commits" -gt "$announced_commits" ]; then
-      failed "the old primary has $wal_commits UNREPLICATED TRANSACTIONS instead of the announced $announced_commits, so its volume is unchanged: $way_out"
+      failed "the old primary has $wal_commits UNREPLICATED TRANSACTIONS instead of the announced $announced_commits, so its volume is unchanged"
     elif [ -z "$wal_end" ]; then
-      failed "the old primary may have more UNREPLICATED TRANSACTIONS than the announced $announced_commits ($wal_message), so its volume is unchanged: $way_out"
+      failed "the old primary may have more UNREPLICATED TRANSACTIONS than the announced $announced_commits ($wal_message), so its volume is unchanged"
     fi
   fi
   if rewind; then

@@ -277,20 +277,13 @@ impl Migration<'_> {
         let choice = direction.choice();
         if !is_expected && has_old {
             return Err(ClusterError::Conflict(format!(
-                "{member} is back on its old volume, and may have written data there: complete the \
-                 undo with `undo --volume old`"
+                "{member} is back on its old volume, and may have written data there"
             )));
         }
         if !is_expected && self.plan.volume != Some(choice) {
-            let keep = if direction == Direction::ToNew {
-                "undo"
-            } else {
-                "resume"
-            };
             return Err(ClusterError::Conflict(format!(
                 "another user has replaced pvc/{}: it has pv/{current} now, and the data of \
-                 {member} is on pv/{}; `resume --volume {choice}` binds that volume again, `{keep} \
-                 --volume current` keeps the current one",
+                 {member} is on pv/{}",
                 relocated.claim.name,
                 volume.name()
             )));

@@ -89,8 +89,8 @@ impl Migration<'_> {
             && requested > relocated.bytes
         {
             return Err(ClusterError::Conflict(format!(
-                "pvc/{} was expanded to {}, and its new volume has {}: run `undo`, then start a \
-                 new migration",
+                "pvc/{} was expanded to {}, and its new volume has {}: only a new plan has that \
+                 size",
                 relocated.claim.name,
                 bytes(requested),
                 bytes(relocated.new_bytes())

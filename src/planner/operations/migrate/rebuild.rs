@@ -42,7 +42,10 @@ pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>) 
     let name = &member.row.pod;
     if starts_afresh(situation, member) {
         let reason = format!("the volume of {name} is out of reach, and nothing refills a new one");
-        let adopt = "if there is a copy, a snapshot or a restored backup, use `adopt` instead";
+        let adopt = format!(
+            "start {name} with a copy, a snapshot or a restored backup (docs/commands/adopt.md); \
+             if there is none"
+        );
         return vec![Rule::LostDisk.permanent(reason).fix(adopt)];
     }
     let mut objections =

@@ -1,13 +1,17 @@
 //! Whether an interrupted copy can still be undone or resumed.
 
 use crate::model::{
-    Claim, HELPER_LABEL, MigratedVolume, Node, Pod, Resource, RunState, SWAPPED_LABEL, Snapshot,
-    Verdict, Volume, WayOut,
+    Claim, HELPER_LABEL, MigratedVolume, Node, Pod, Resource, Rule, RunState, SWAPPED_LABEL,
+    Snapshot, Verdict, Volume, WayOut,
 };
 use crate::plan::{
     Effect, JournalEvent, ObjectRef, Plan, Progress, RelocatedClaim, Relocation, Run, Stage,
     VolumeChoice,
 };
+
+/// The fix for an undo that would lose the writes to the new volumes.
+pub(in crate::planner) const RETURN_TO_OLD: &str =
+    "to start it with its older data on its old node, pass --volume old";
 
 /// The volumes on which a migrated member may have its newest data.
 enum NewestData<'a> {
@@ -76,10 +80,18 @@ impl<'a> Objects<'a> {
             .find(|found| found.meta.uid == node.uid && found.is_ready())
     }
 
+    fn has_old_volume(&self) -> bool {
+        self.relocation.claims.iter().any(|relocated| {
+            let volume = self
+                .claim(relocated)
+                .and_then(|claim| claim.volume.as_ref());
+            volume.is_some_and(|volume| volume.as_str() == relocated.volume.name)
+        })
+    }
+
     /// A missing or a pending pod alone proves nothing: the member may have run, and been deleted
     /// or scaled away since.
     fn newest_data(&self) -> NewestData<'a> {
-        let mut has_old_volume = false;
         for relocated in &self.relocation.claims {
             let Some((claim, volume)) = self
                 .claim(relocated)
@@ -87,9 +99,8 @@ impl<'a> Objects<'a> {
             else {
                 continue;
             };
-            if volume.as_str() == relocated.volume.name {
-                has_old_volume = true;
-            } else if self.swapped_volumes().all(|new| new.name() != *volume)
+            if volume.as_str() != relocated.volume.name
+                && self.swapped_volumes().all(|new| new.name() != *volume)
                 && !self.is_still_held()
             {
                 return NewestData::Replaced(claim);
@@ -110,7 +121,7 @@ impl<'a> Objects<'a> {
 
         // All old volumes are taken away before the first PVC is replaced, so no pod has started
         // with some of each.
-        if has_old_volume || self.swapped_volumes().all(is_unused) {
+        if self.has_old_volume() || self.swapped_volumes().all(is_unused) {
             NewestData::Old
         } else {
             NewestData::New
@@ -133,9 +144,6 @@ pub(in crate::planner) fn are_new_volumes_unused(
     }
 
     let member = &relocation.member;
-    let source = &relocation.source.node.name;
-    let undo_to_old =
-        format!("`undo --volume old` restarts {member} with the older data on {source}");
     match (Objects {
         snapshot,
         plan,
@@ -146,14 +154,15 @@ pub(in crate::planner) fn are_new_volumes_unused(
         _ if plan.volume == Some(VolumeChoice::Old) => Verdict::Passes,
         NewestData::Old => Verdict::Passes,
         NewestData::Replaced(_) if plan.volume == Some(VolumeChoice::Current) => Verdict::Passes,
-        NewestData::New => Verdict::broken(format!(
-            "{member} may have written data on {} that its old volumes lack; `resume` keeps that \
-             data, {undo_to_old}",
-            relocation.target.node.name
-        )),
+        NewestData::New => {
+            let reason = format!(
+                "{member} may have written data on {} that its old volumes lack",
+                relocation.target.node.name
+            );
+            Verdict::Fails(Rule::Condition.permanent(reason).fix(RETURN_TO_OLD))
+        }
         NewestData::Replaced(claim) => Verdict::broken(format!(
-            "another user has replaced pvc/{}, and {member} may have started without its data; \
-             {undo_to_old}, `undo --volume current` keeps the current volume",
+            "another user has replaced pvc/{}, and {member} may have started without its data",
             claim.meta.name
         )),
     }
@@ -161,7 +170,7 @@ pub(in crate::planner) fn are_new_volumes_unused(
 
 /// Decides how an interrupted copy leads to a running member with its newest data; `None` for other
 /// runs.
-pub fn migration_state(run: &Run, snapshot: &Snapshot) -> Option<RunState> {
+pub(in crate::planner) fn migration_state(run: &Run, snapshot: &Snapshot) -> Option<RunState> {
     if let Some((_, relocation)) = run.plan.stage(Stage::SwapBack) {
         let is_replaced = matches!(
             Objects {
@@ -224,6 +233,11 @@ pub fn migration_state(run: &Run, snapshot: &Snapshot) -> Option<RunState> {
         },
         NewestData::Old if run.progress(swap) != Progress::Done && !can_continue(run, &objects) => {
             RunState::NeedsUndo
+        }
+        NewestData::Old
+            if run.progress(swap) == Progress::Done && is_swapped && objects.has_old_volume() =>
+        {
+            RunState::BackOnOldVolumes
         }
         NewestData::Old | NewestData::New => RunState::NeedsResume,
     })

@@ -154,9 +154,10 @@ pub(super) fn locate(
             .requirement(
                 "a member without such a volume cannot be kept from starting as a second primary",
             )
-            .fix(format!(
+            .fix(text!(
                 "make sure that {name} cannot start, and manually promote the member with the most \
-                 data (`status -o wide`)"
+                 data; {} shows the positions",
+                situation.command("status", " -o wide")
             )));
     }
 

@@ -8,7 +8,7 @@ use crate::analyze::facts::scheduling::conflicts;
 use crate::model::{
     Claim, Node, NodeName, Objection, PodName, RELOCATION_TAINT, Rule, Volume, Workload,
 };
-use crate::phrase::{Text, list, quantity, text};
+use crate::phrase::{Text, kubectl, list, quantity, text};
 use crate::plan::{DownMember, Effect, ObjectRef, Rebinding, ReboundClaim, Step, Undo};
 use crate::planner::Situation;
 use crate::planner::parts::access;
@@ -199,10 +199,11 @@ impl<'a> VolumeExchange<'a> {
         if let Some(lasting) = reason_on(&unreserved_nodes(situation)) {
             return Some(Rule::Target.permanent(lasting));
         }
-        Some(Rule::Target.transient(reason).fix(
+        Some(Rule::Target.transient(reason).fix(text!(
             "wait until the run that has set this taint removes it; if that run was interrupted, \
-             resume or undo it",
-        ))
+             {} shows how to end it",
+            kubectl("stateful status -A --probe", &[])
+        )))
     }
 
     /// The PVCs that would leave a directory with their name to the other member.

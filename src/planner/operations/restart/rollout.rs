@@ -119,7 +119,7 @@ pub(super) fn freeze_steps(situation: &Situation<'_>, restart: &Restart) -> Vec<
             revision: to.clone(),
         });
         let undo = Undo::NotNeeded {
-            why: format!("no pod restarts; `rollout --to-revision {from}` returns"),
+            why: format!("no pod restarts, and revision {from} is kept"),
         };
         let step = Step::observed(Effect::SetTemplate { set, from, to }, done, undo, TIMEOUT);
         Some(Step {
@@ -530,7 +530,7 @@ pub(super) fn stuck_hint(situation: &Situation<'_>, restart: &Restart, row: &Row
         &[&set.meta.name, previous, &set.meta.namespace],
     );
     Some(text!(
-        "correct the template and run `rollout` again, or go back with {}",
+        "correct the template and repeat this command, or go back with {}",
         rollback
     ))
 }

@@ -12,6 +12,7 @@ use crate::model::{
 };
 use crate::phrase::{Text, bytes, count, kubectl, text};
 use crate::planner::Situation;
+use crate::planner::operations::promote::{self, Promote};
 use crate::planner::parts::fixed_primary;
 use crate::planner::parts::objections::{
     check_autoscalers, check_not_deleting, check_required_reads, check_rollout,
@@ -283,14 +284,31 @@ impl Members<'_, '_> {
             return text!("keep {primary}, because a switchover is not possible: {why}");
         }
 
+        let Some(successor) = self.successor(primary) else {
+            return hint.into();
+        };
         let set = self.situation.workload;
-        text!(
-            "{hint}, with {}",
-            kubectl(
-                "stateful promote {} -n {} --to POD",
-                &[&set.meta.name, &set.meta.namespace]
-            )
-        )
+        let promote = kubectl(
+            "stateful promote {} --to {} -n {}",
+            &[&set.meta.name, &successor, &set.meta.namespace],
+        );
+        text!("{hint}, with {}", promote)
+    }
+
+    /// The best candidate that remains. If no member can be promoted, the plan for any replica has
+    /// the reason.
+    fn successor(&self, primary: &PodName) -> Option<PodName> {
+        let situation = self.situation;
+        let mut rows = situation.rows();
+        let primary = rows.find(|row| row.pod == *primary)?;
+        let replicas: Vec<PodName> =
+            match promote::successors(situation, primary, &Promote::default(), None, None) {
+                Ok(found) => found.into_iter().map(|one| one.row.pod).collect(),
+                Err(_) => situation.rows().map(|row| row.pod.clone()).collect(),
+            };
+        replicas
+            .into_iter()
+            .find(|pod| self.remains(pod) && !situation.is_primary(pod))
     }
 
     fn lowest_removed_pod(&self) -> String {

@@ -322,9 +322,7 @@ fn add_phases(
         ..step
     }));
 
-    let undo = Undo::impossible(text!(
-        "{pod} may have data or a vote; `scale-down` removes it"
-    ));
+    let undo = Undo::impossible(text!("{pod} may have data or a vote"));
     let scale = Step::observed(
         Effect::SetReplicas { from, to },
         Check::Set(SetHas::Replicas(to)),

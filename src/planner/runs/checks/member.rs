@@ -126,7 +126,7 @@ pub(super) fn judge(situation: &Situation<'_>, member: &PodName, is: &MemberIs) 
             Verdict::Passes
         }
         MemberIs::InRange => Verdict::broken(format!(
-            "{member} was removed by a scale-down: scale up again, or abandon the run"
+            "{member} was removed by a scale-down, and the run cannot continue without it"
         )),
         MemberIs::NotCrashed => match debug::crash(situation, member) {
             Some(why) => Verdict::broken(format!("{member} does not start: {why}")),
@@ -162,10 +162,7 @@ fn has_its_data(situation: &Situation<'_>, name: &PodName, planned: Option<&Stri
         }
         Some(_) | None => return Verdict::Passes,
     };
-    Verdict::broken(format!(
-        "{name} has STARTED EMPTY ({evidence}); return to its earlier settings, as with `rollout \
-         --to-revision`"
-    ))
+    Verdict::broken(format!("{name} has STARTED EMPTY: {evidence}"))
 }
 
 fn is_evicted(situation: &Situation<'_>, name: &PodName, node: &NodeName) -> Verdict {

@@ -152,7 +152,8 @@ impl Rolling<'_> {
             }
         }
         if kind == RestartKind::Canary {
-            notes.push("other pods keep their revision until the next `rollout`".into());
+            let rollout = situation.workload.command("rollout", "");
+            notes.push(text!("other pods keep their revision until {}", rollout));
             if actions.contains(&Action::Freeze) {
                 notes.extend(planner::rollout_freeze_note(&situation));
             }

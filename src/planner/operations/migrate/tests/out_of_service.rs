@@ -3,7 +3,6 @@
 
 use super::reattach::{network, objection_messages, plan_migration, refusal_reasons, to};
 use super::{cluster, stages};
-use crate::analyze::facts::unpinned::check_neighbours;
 use crate::analyze::tests::build::{
     Change, TestCluster, ago, condition, labels, meta, mk_pdb, mk_volume,
 };
@@ -343,15 +342,15 @@ fn the_taint_starts_no_neighbour_on_an_empty_directory() {
             cluster.snapshot.stranded_pods = vec![cache];
         })
     };
-    let reasons = |cluster: TestCluster| {
-        let snapshot = &cluster.snapshot;
-        let node = snapshot.nodes.iter().find(|one| one.meta.name == "node-3");
-        check_neighbours(snapshot, node.unwrap(), |_| false)
-    };
-    let refused = reasons(with_neighbour(&[]));
-    assert!(refused[0].reason.contains("start cache-0 in shop"));
-    let pinned = with_neighbour(&[("kubernetes.io/hostname", "node-3")]);
-    assert_eq!(reasons(pinned), []);
+    let refusal = plan_migration(&with_neighbour(&[]), "db-2", &Migrate::default()).unwrap_err();
+    let reasons = objection_messages(&refusal);
+    assert!(
+        reasons
+            .iter()
+            .any(|one| one.contains("start cache-0 in shop")),
+        "{reasons:?}"
+    );
+    plan(&with_neighbour(&[("kubernetes.io/hostname", "node-3")]));
 }
 
 #[test]

@@ -195,8 +195,7 @@ pub(in crate::planner) fn plan_expansion(
             .map(|claim| Check::Claim(claim, ClaimIs::Expanded))
             .chain(measured)
             .collect();
-        let undo =
-            Undo::impossible("a volume cannot shrink; `migrate --size` copies it to a smaller one");
+        let undo = Undo::impossible("a volume cannot shrink; `migrate` copies it to a smaller one");
         let timeout = Timeout::seconds(
             EXPANSION_SECONDS.saturating_add(storage.restart_after.duration().as_secs()),
         );
