@@ -250,18 +250,6 @@ fn a_rebuild_names_the_streams_that_only_a_lost_server_has() {
     };
     let placed = format!(r#""num_replicas":1,"placement":{{"tags":["{lost}"]}}"#);
     set(&namespace, "CREATE", "CART", &placed);
-    write(&namespace, "CART");
-
-    let refused = namespace.try_job(&format!("rebuild {lost}"));
-    assert!(
-        refused.stderr.contains("it needs an override"),
-        "{refused:?}"
-    );
-    let migrate = namespace.printed(&refused.stderr, "migrate");
-    let migrate = migrate.unwrap_or_else(|| panic!("no fix: {refused:?}"));
-    namespace.job(&format!("{migrate} --allow downtime"));
-    assert_data_complete(&namespace, "CART");
-    proves("the refusal of a rebuild leads to a migration, which keeps the only replica");
 
     let node = Node::new(&namespace.field(&format!("pod/{lost}"), "{.spec.nodeName}"));
     let _dead = node.kill();
@@ -277,4 +265,16 @@ fn a_rebuild_names_the_streams_that_only_a_lost_server_has() {
     assert_data_complete(&namespace, "ORDERS");
     assert_data_complete(&namespace, "PAIR");
     proves("streams with two and three replicas survive a rebuild; one with a single one is named");
+
+    set(&namespace, "CREATE", "BASKET", &placed);
+    write(&namespace, "BASKET");
+    let migrate = eventually("a refusal that offers a migration", || {
+        let refused = namespace.try_job(&format!("rebuild {lost} --dry-run"));
+        assert_eq!(refused.code, 4, "{refused:?}");
+        let migrate = namespace.printed(&refused.stderr, "migrate");
+        migrate.ok_or(refused.stderr)
+    });
+    namespace.job(&format!("{migrate} --allow downtime"));
+    assert_data_complete(&namespace, "BASKET");
+    proves("a server that responds keeps the only replica of a stream by the printed migration");
 }

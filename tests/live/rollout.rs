@@ -49,7 +49,7 @@ fn a_stuck_rollout_of_an_unverified_engine_goes_back_with_kubectl() {
     );
     break_rollout(&namespace, BROKEN_IMAGE, "ErrImageNeverPull");
     namespace.until_found("q", "rollout-stuck");
-    let report = namespace.report("q", &["--engine", "vault"]);
+    let report = namespace.report("q", &["--engine", "consul"]);
     let action = &finding(&report, "rollout-stuck")["options"][0]["action"];
     let undo = action.as_str().and_then(|text| text.split('`').nth(1));
     let undo = undo.unwrap_or_else(|| panic!("no command: {action}"));
