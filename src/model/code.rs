@@ -25,7 +25,7 @@ pub enum Code {
     NodeNotReady,
     /// A node that has a pod of the StatefulSet is short of disk space, memory or process IDs.
     NodePressure,
-    /// The PVC of an ordinal does not exist.
+    /// The PVC of an ordinal does not exist, or its pod still has the data on a former one.
     #[serde(rename = "pvc-missing")]
     #[strum(serialize = "pvc-missing")]
     ClaimMissing,

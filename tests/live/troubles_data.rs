@@ -80,6 +80,7 @@ fn the_data_follows_a_claim_template_that_was_renamed() {
     namespace.apply(&edited(&database.manifest(), &changes));
     let screen = namespace.until_plain_status_shows("still uses pvc/data-db-0");
     let adopt = namespace.printed(&screen, "adopt");
+    assert_eq!(namespace.try_job("rollout db").code, 4);
 
     namespace.kubectl(&["delete", "pod", "db-0"]).ok();
     namespace.until_field("pod/db-0", READY, "True");

@@ -11,6 +11,32 @@ fn a_missing_pvc_of_an_existing_pod_is_reported() {
 }
 
 #[test]
+fn the_pvc_of_a_renamed_template_is_reported_unless_it_gets_the_same_volume() {
+    let renamed = |keeps_volume: bool| {
+        TestCluster::with(|cluster| {
+            for ordinal in 0..3 {
+                let mut claim = cluster.claim(ordinal).clone();
+                claim.meta = meta(&format!("store-db-{ordinal}"));
+                claim.phase = "Pending".to_owned();
+                claim.volume = claim.volume.filter(|_| keeps_volume);
+                cluster.snapshot.claims.push(claim);
+                cluster.pod(ordinal).containers = cluster.set().template.containers.clone();
+            }
+            cluster.set().claim_templates[0].name = "store".to_owned();
+            cluster.set().template.containers[0].mounts[0].0 = "store".to_owned();
+        })
+    };
+    let found = renamed(false).findings(Code::ClaimMissing);
+    assert_eq!(found[0].severity, Severity::Critical);
+    let message = found[0].message.to_string();
+    assert!(
+        message.contains("db-0 still uses pvc/data-db-0"),
+        "{message}"
+    );
+    assert!(!renamed(true).has_finding(Code::ClaimMissing));
+}
+
+#[test]
 fn the_pvc_of_an_ordinal_that_never_existed_is_not_missing() {
     let cluster = TestCluster::with(|cluster| cluster.set().replicas = 4);
     assert!(!cluster.has_finding(Code::ClaimMissing));

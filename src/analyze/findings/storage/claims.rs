@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use super::older_data;
+use super::{older_data, renamed};
 use crate::analyze::facts::context::{ClaimContext, OrdinalContext, SetContext};
 use crate::analyze::facts::owners;
 use crate::analyze::facts::state::STARTUP_GRACE_SECONDS;
@@ -31,11 +31,15 @@ pub(crate) fn find(context: &SetContext<'_>, findings: &mut Vec<Finding>) {
     for ordinal in &context.ordinals {
         let has_higher = highest.is_some_and(|highest| highest > ordinal.ordinal);
         for pvc in &ordinal.claims {
+            if let Some(finding) = renamed::check(context, ordinal, pvc) {
+                findings.push(finding);
+                continue;
+            }
             match pvc.claim {
                 Some(claim) => check_claim(context, ordinal, pvc, claim, findings),
                 // The controller creates the PVC of a new ordinal together with its pod.
                 None if ordinal.pod.is_some() || (ordinal.wanted && has_higher) => {
-                    report_missing(context, ordinal, pvc, findings);
+                    report_missing(ordinal, pvc, findings);
                 }
                 None => {}
             }
@@ -78,7 +82,6 @@ fn check_claim(
 }
 
 fn report_missing(
-    context: &SetContext<'_>,
     ordinal: &OrdinalContext<'_>,
     pvc: &ClaimContext<'_>,
     findings: &mut Vec<Finding>,
@@ -89,31 +92,6 @@ fn report_missing(
         &pvc.name,
         "does not exist",
     );
-    // After a volumeClaimTemplate was renamed, a pod keeps its PVC until it is replaced.
-    let suffix = format!("-{}", ordinal.name);
-    let former = ordinal.claims.iter().find(|other| {
-        other.template.is_none() && other.claim.is_some() && other.name.0.ends_with(&suffix)
-    });
-    if let Some(former) = former
-        && pvc.template.is_some()
-    {
-        let mut finding = finding
-            .evidence(format!("{} still uses pvc/{}", ordinal.name, former.name))
-            .why("its next pod starts empty, on a new PVC")
-            .option("give the volumeClaimTemplate its former name again", None);
-        let from = VolumeSource::Claim(former.name.clone());
-        if let Some(adopt) = older_data::adopt(context, &ordinal.name, from) {
-            // Only the next pod has a PVC that can get the data.
-            let action = text!(
-                "or stop the clients, delete {}, and give its next pod that data with {}",
-                ordinal.name,
-                adopt.line()
-            );
-            finding = finding.option(action, None);
-        }
-        findings.push(finding);
-        return;
-    }
     findings.push(match (ordinal.pod, pvc.template) {
         (Some(_), None) => finding.why("the pod references it and cannot start without it"),
         (Some(_), Some(_)) | (None, _) => finding.why(

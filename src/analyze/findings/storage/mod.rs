@@ -8,6 +8,7 @@ pub(crate) mod older_data;
 pub(crate) mod orphans;
 pub(crate) mod policies;
 pub(crate) mod reload;
+mod renamed;
 pub(crate) mod saved;
 pub(crate) mod unpinned;
 pub(crate) mod usage;
