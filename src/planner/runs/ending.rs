@@ -1,5 +1,5 @@
-//! The command that ends a run which has stopped. The finding of `status` and the hints of every
-//! failure print this one answer.
+//! Whether a plain `resume` can end a run that has stopped, and what ends it otherwise. `status`
+//! and the hints of a failure both ask here.
 
 use super::in_effect::InEffect;
 use super::undo::{reverts_nothing, undo};
