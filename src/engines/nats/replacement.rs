@@ -15,8 +15,8 @@ use crate::engine_api::condition::Condition;
 use crate::engine_api::removal::{no_resync, none_remaining};
 use crate::engine_api::voting_group::is_majority;
 use crate::engine_api::{ProbeAnswers, Rebuild, RebuildRequest};
-use crate::model::{Objection, PodName, Rule, Verdict};
-use crate::phrase::{few, kubectl, text};
+use crate::model::{Command, Objection, PodName, Request, Rule, Verdict};
+use crate::phrase::{few, text};
 
 /// Plans the replacement of a server.
 pub(super) fn rebuild(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Rebuild {
@@ -165,15 +165,16 @@ fn check_only_replicas(probed_pods: &ProbedPods<'_>, name: &PodName) -> Option<O
         "no other server that responds has a replica of {}",
         few(&lost)
     );
-    let fix = match probed_pods.named(name.as_str()).filter(|_| own.is_some()) {
-        Some(probed) => text!(
+    let fix = if let Some(probed) = probed_pods.named(name.as_str())
+        && own.is_some()
+    {
+        let migrate = Command::plugin(&probed.pod.meta.namespace, Request::Migrate(name.clone()));
+        text!(
             "add replicas with `nats stream edit STREAM --replicas 3`, or keep the data with {}",
-            kubectl(
-                "stateful migrate {} -n {}",
-                &[name, &probed.pod.meta.namespace]
-            )
-        ),
-        None => "bring the server back, or restore these streams from a backup afterwards".into(),
+            migrate.line()
+        )
+    } else {
+        "bring the server back, or restore these streams from a backup afterwards".into()
     };
     Some(
         Rule::NoDrain

@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 
-use crate::model::{Known, Objection, PodName, Rule, Snapshot, Verdict};
+use crate::model::{Command, Known, Objection, PodName, Request, Rule, Snapshot, Verdict};
 use crate::phrase::{Text, kubectl, text};
 use crate::plan::{
     Check, DowntimeStage, Effect, EngineCheck, Goal, MemberIs, ObjectRef, Phase, Plan, Progress,
@@ -594,10 +594,11 @@ pub fn check_reversible(run: &Run, undo: &Plan, cost: Option<WayBack>) -> Option
     if let Goal::ScaleUp { from, .. } = goal
         && !run.is_unfinished()
     {
-        let scale_down = kubectl(
-            "stateful scale-down {} --replicas {} -n {}",
-            &[&set.name, from, &set.namespace],
-        );
+        let request = Request::ScaleDown {
+            set: set.name.clone(),
+            replicas: *from,
+        };
+        let scale_down = Command::plugin(&set.namespace, request).line();
         return Some(objection.fix(text!("remove the new members with {}", scale_down)));
     }
     if can_return {

@@ -154,7 +154,10 @@ impl Runner<'_> {
     /// Refuses a run whose plan became outdated after a change that lasts. The cause may have left
     /// no trace, and its next steps may delete the only complete copy.
     async fn require_valid_plan(&self, run: &Run, journals: &Journals<'_>) -> Result<(), Failure> {
-        let (RunStatus::Stopped { why, .. }, true) = (run.status(), run.has_outdated_plan()) else {
+        if !run.has_outdated_plan() {
+            return Ok(());
+        }
+        let RunStatus::Stopped { why, .. } = run.status() else {
             return Ok(());
         };
         let snapshot = self.read_objects(&run.plan).await;

@@ -315,14 +315,14 @@ impl Runner<'_> {
             .filter(|rolling| rolling.kind.is_rollout())
             .map(|_| {
                 let history = kubectl("rollout history statefulset/{} -n {}", &[name, namespace]);
-                let back = kubectl(
+                let rollback = kubectl(
                     "stateful rollout {} --to-revision NUMBER -n {}",
                     &[name, namespace],
                 );
                 text!(
                     "{} lists the earlier templates, and {} returns to one",
                     history,
-                    back
+                    rollback
                 )
             });
         let uncordon = |drain: &Drain| {

@@ -1,7 +1,5 @@
 //! Findings about the PVCs of ordinals.
 
-use std::fmt::Display;
-
 use super::{older_data, renamed};
 use crate::analyze::facts::context::{ClaimContext, OrdinalContext, SetContext};
 use crate::analyze::facts::owners;
@@ -261,15 +259,13 @@ fn most_relevant_event<'a>(context: &SetContext<'a>, claim: &'a Claim) -> Option
 /// Adds the ways past a size that the driver refuses. It does not say which size it would accept.
 fn with_other_volumes(context: &SetContext<'_>, pvc: &ClaimContext<'_>, found: Finding) -> Finding {
     let set = context.workload;
+    let which = match pvc.template {
+        Some(own) if set.claim_templates.len() > 1 => phrase::command(" --pvc {}", &[&own.name]),
+        Some(_) | None => String::new(),
+    };
     let line = |words: &str| {
-        let mut template = format!("stateful {words}");
-        let mut values: Vec<&dyn Display> = vec![&set.meta.name];
-        if let Some(own) = pvc.template.filter(|_| set.claim_templates.len() > 1) {
-            template += " --pvc {}";
-            values.push(&own.name);
-        }
-        values.push(&set.meta.namespace);
-        kubectl(&(template + " -n {}"), &values)
+        let template = format!("stateful {words}{which} -n {{}}");
+        kubectl(&template, &[&set.meta.name, &set.meta.namespace])
     };
     let resize = line("resize {} --size SIZE");
     let migrate = line("migrate {} --storage-class CLASS");

@@ -41,15 +41,15 @@ fn former_claim<'c>(
     pvc: &ClaimContext<'_>,
 ) -> Option<&'c ClaimName> {
     let (pod, template) = (ordinal.pod?, pvc.template?);
-    let paths = paths_of(&context.workload.template.containers, &template.name);
-    let (_, name) = pod.claims.iter().find(|(volume, _)| {
-        let own = paths_of(&pod.containers, volume);
-        own.iter().any(|path| paths.contains(path))
-    })?;
-    let former = ordinal
-        .claims
-        .iter()
-        .find(|other| other.name == *name && other.template.is_none())?;
+    let is_at_its_path = |other: &&ClaimContext<'_>| {
+        let next = paths_of(&context.workload.template.containers, &template.name);
+        let volumes = pod.claims.iter().filter(|(_, name)| *name == other.name);
+        let mut paths = volumes.flat_map(|(volume, _)| paths_of(&pod.containers, volume));
+        paths.any(|path| next.contains(&path))
+    };
+    let claims = ordinal.claims.iter();
+    let mut others = claims.filter(|other| other.template.is_none());
+    let former = others.find(is_at_its_path)?;
 
     // `recreate` creates the new PVC for the same volume.
     let volume = former.claim?.volume.as_ref()?;

@@ -7,8 +7,8 @@ use crate::analyze::facts::{PodState, Row, RowClaim};
 use crate::analyze::{find_diverged, is_for_primary};
 use crate::engine_api::Removal;
 use crate::model::{
-    ClaimName, ClaimPolicy, Code, Finding, Known, Member, Needs, Objection, ObjectionKind,
-    Overrides, Part, Pdb, PodName, Resource, Role, Rule, Severity,
+    ClaimName, ClaimPolicy, Code, Command, Finding, Known, Member, Needs, Objection, ObjectionKind,
+    Overrides, Part, Pdb, PodName, Request, Resource, Role, Rule, Severity,
 };
 use crate::phrase::{Text, bytes, count, kubectl, text};
 use crate::planner::Situation;
@@ -287,20 +287,19 @@ impl Members<'_, '_> {
         let Some(successor) = self.successor(primary) else {
             return hint.into();
         };
-        let set = self.situation.workload;
-        let promote = kubectl(
-            "stateful promote {} --to {} -n {}",
-            &[&set.meta.name, &successor, &set.meta.namespace],
-        );
-        text!("{hint}, with {}", promote)
+        let request = Request::Promote {
+            database: self.situation.workload.name(),
+            to: Some(successor),
+        };
+        let promote = Command::plugin(self.situation.namespace(), request);
+        text!("{hint}, with {}", promote.line())
     }
 
     /// The best candidate that remains. If no member can be promoted, the plan for any replica has
     /// the reason.
     fn successor(&self, primary: &PodName) -> Option<PodName> {
         let situation = self.situation;
-        let mut rows = situation.rows();
-        let primary = rows.find(|row| row.pod == *primary)?;
+        let primary = situation.row_of(primary)?;
         let replicas: Vec<PodName> =
             match promote::successors(situation, primary, &Promote::default(), None, None) {
                 Ok(found) => found.into_iter().map(|one| one.row.pod).collect(),
