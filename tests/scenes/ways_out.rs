@@ -97,6 +97,34 @@ fn a_pvc_that_was_replaced_after_the_swap_gets_its_new_volume_or_stays() {
 
 #[test]
 #[ignore = "needs kubectl"]
+fn a_pvc_that_was_replaced_during_an_undo_gets_its_old_volume_or_stays() {
+    for choice in ["old", "current"] {
+        let scene = scheduled_scene(&["data"]);
+        let old = volume(&scene);
+        scene.kill_when(&MIGRATE, has_copied_last_changes);
+        scene.kill_when(&UNDO, |cluster| {
+            let mut journals = cluster.all("configmaps").into_iter();
+            journals.any(|journal| {
+                let entries = journal["data"]["entries"].to_string();
+                entries.contains(r#"done\":{\"step\":0"#) && !entries.contains(r#"step\":5"#)
+            })
+        });
+        for object in ["pods/kubectl-stateful-db-0-source", CLAIM, POD] {
+            scene.cluster(|cluster| cluster.remove(object));
+        }
+        force_start(&scene);
+        let empty = volume(&scene);
+
+        let stopped = scene.run(&RESUME).expect_exit(5);
+        assert_only_way(&scene, "db", &stopped, "resume db --volume old");
+        let words = format!("resume db --volume {choice}");
+        end_with(&scene, "db", &stopped, &words);
+        assert_eq!(volume(&scene), if choice == "old" { old } else { empty });
+    }
+}
+
+#[test]
+#[ignore = "needs kubectl"]
 fn a_member_that_is_back_on_its_old_volume_stays_there() {
     let scene = scheduled_scene(&["data"]);
     let old = volume(&scene);
