@@ -116,7 +116,9 @@ pub(in crate::planner) fn successors(
     }
     found.sort_by_key(|one| {
         let (is_asynchronous, _lag, ordinal) = rank(&one.row);
-        order(situation, one, closing, (is_asynchronous, 0, ordinal))
+        let order = order(situation, one, closing, (is_asynchronous, 0, ordinal));
+        // Members of several StatefulSets can have the same ordinal.
+        (order, one.row.pod.clone())
     });
     Ok(found)
 }
