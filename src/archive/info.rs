@@ -18,7 +18,7 @@ pub const API_VERSION: &str = "kubectl-stateful.io/v1";
 const KIND: &str = "SnapshotInfo";
 
 /// The number of the shape of [`Info`]. `conversion` reads the earlier ones.
-pub(crate) const FORMAT: u64 = 2;
+pub(crate) const FORMAT: u64 = 3;
 
 /// The data of a snapshot that does not come from objects of the API server.
 #[derive(Debug, Default, Serialize, Deserialize)]

@@ -87,7 +87,7 @@ pub use summary::{Comparison, Consequences, Estimate, Summary};
 
 /// The number of the shape in which plans and their entries are stored. `conversion` reads the
 /// earlier ones.
-pub const FORMAT: u32 = 7;
+pub const FORMAT: u32 = 8;
 
 /// Why a failover that has not fenced the failed primary cannot continue after an interruption.
 pub const OUTDATED_DATA_LOSS: &str = "the failed primary was not stopped, and may have accepted \
