@@ -150,6 +150,7 @@ mod sentinel;
 mod sequences;
 mod slow_members;
 mod status;
+mod stops;
 mod storage;
 mod stored;
 mod suggestions;
