@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 
 use super::{Cluster, ClusterError, JSON};
-use crate::model::{Files, FilesKind, NodeName, Uid, VolumeUsage};
+use crate::model::{NodeName, Uid, VolumeUsage};
 
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
@@ -55,9 +55,9 @@ impl Cluster {
     pub(crate) async fn volume_files(
         &self,
         node: &NodeName,
-    ) -> Result<Vec<(Uid, BTreeMap<String, Files>)>, ClusterError> {
+    ) -> Result<Vec<(Uid, BTreeMap<String, u64>)>, ClusterError> {
         let of_pod = |pod: PodStats| {
-            let volumes = pod.volume.into_iter().filter_map(files_of);
+            let volumes = pod.volume.into_iter().filter_map(bytes_of);
             (pod.pod_ref.uid.into(), volumes.collect())
         };
         let summary = self.summary(node).await?;
@@ -84,20 +84,10 @@ impl Cluster {
 }
 
 /// The directory of an empty volume has an inode, and on most file systems a size.
-fn files_of(stats: VolumeStats) -> Option<(String, Files)> {
+fn bytes_of(stats: VolumeStats) -> Option<(String, u64)> {
     let bytes = stats.used_bytes?;
-    let kind = if bytes == 0 || stats.inodes_used == Some(1) {
-        FilesKind::None
-    } else {
-        FilesKind::Written
-    };
-    let bytes = Some(bytes);
-    let files = Files {
-        kind,
-        bytes,
-        are_all_new: false,
-    };
-    Some((stats.name, files))
+    let is_empty = stats.inodes_used == Some(1);
+    Some((stats.name, if is_empty { 0 } else { bytes }))
 }
 
 /// Converts the statistics of a pod. If the kubelet omits a number, the usage of that volume is

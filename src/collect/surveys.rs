@@ -12,7 +12,7 @@ use crate::analyze::facts::places::own_containers;
 use crate::cluster::Cluster;
 use crate::engine_api::survey;
 use crate::engines;
-use crate::model::{ContainerSpec, Obstacle, Pod, Snapshot, Survey, Workload};
+use crate::model::{ContainerSpec, Obstacle, Snapshot, Survey};
 
 /// Adds a [`Survey`] of each member. What cannot be read is missing in it.
 pub async fn survey_members(cluster: &Cluster, request: &ReadRequest, snapshot: &mut Snapshot) {
@@ -36,11 +36,17 @@ pub async fn survey_members(cluster: &Cluster, request: &ReadRequest, snapshot: 
         if is_node_down(snapshot, pod) {
             continue;
         }
-        for (round, container) in containers_to_survey(request, set, pod).iter().enumerate() {
+        let (engine, _) = engines::recognise(set, request.engine.as_deref());
+        let server = engines::container(engine, set, pod, request.container.as_deref());
+        let mut containers = own_containers(set, pod, server.as_ref());
+        containers.retain(|container| pod.runs(&container.name));
+        for (round, container) in containers.iter().enumerate() {
             if round == rounds.len() {
                 rounds.push(Vec::new());
             }
-            let probe = survey::probe(pod, container);
+            let is_server = Some(&container.name) == server.as_ref();
+            let directories = if is_server { engine.directories } else { "" };
+            let probe = survey::probe(pod, container, directories);
             rounds[round].push(PendingProbe::new(snapshot, pod, probe));
         }
     }
@@ -66,33 +72,6 @@ pub async fn survey_members(cluster: &Cluster, request: &ReadRequest, snapshot: 
     let mut surveys: Vec<Survey> = surveys.into_values().collect();
     ask_kubelets(cluster, snapshot, &mut surveys).await;
     snapshot.surveys = surveys;
-}
-
-/// The server's container, and each other one that adds a volume.
-fn containers_to_survey<'p>(
-    request: &ReadRequest,
-    set: &Workload,
-    pod: &'p Pod,
-) -> Vec<&'p ContainerSpec> {
-    let (engine, _) = engines::recognise(set, request.engine.as_deref());
-    let server = engines::container(engine, set, pod, request.container.as_deref());
-    let mut containers = own_containers(set, pod, server.as_ref());
-
-    let mut covered = BTreeSet::new();
-    let mut is_server = true;
-    containers.retain(|container| {
-        let mut is_needed = std::mem::take(&mut is_server);
-        if !pod.runs(&container.name) {
-            return false;
-        }
-        for (volume, _) in container.writable_mounts() {
-            if pod.has_claim_volume(volume) || pod.ephemeral_volume(volume).is_some() {
-                is_needed |= covered.insert(volume);
-            }
-        }
-        is_needed
-    });
-    containers
 }
 
 /// Adds the kubelet's view of the pods that have an ephemeral volume, and a container that could

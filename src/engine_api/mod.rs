@@ -106,6 +106,9 @@ pub struct Engine {
     pub(crate) peer_ports: &'static [u16],
     /// Patterns of the shell for the files to which its servers may log.
     pub(crate) log_files: Option<&'static str>,
+    /// Calls of the functions in `survey/directories.sh` that find where its server keeps data,
+    /// transaction logs and archives.
+    pub(crate) directories: &'static str,
     /// The probes of a pod. Those of one container run one after the other, in this order.
     pub(crate) probes: fn(&Workload, &Pod, &ContainerName) -> Vec<Probe>,
     /// Those of the probes that only one member of a cluster runs.
@@ -225,6 +228,7 @@ impl Engine {
         quorum_ports: &[],
         peer_ports: &[],
         log_files: None,
+        directories: "",
         probes: |_, _, _| Vec::new(),
         cluster_probes: &[],
         role_probes: &[],

@@ -63,6 +63,7 @@ echo '# end'
 pub(super) const ENGINE: Engine = Engine {
     name: ID,
     title: "MinIO",
+    directories: r#"configured "server MINIO_VOLUMES MINIO_DATA_DIR"; at /data /export*"#,
     is_verified: true,
     recognition: &FINGERPRINT,
     probes: |_, _, container| single_probe(ID, container, SCRIPT),

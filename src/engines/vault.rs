@@ -93,6 +93,7 @@ operations! {
 pub(super) const ENGINE: Engine = Engine {
     name: ID,
     title: "Vault",
+    directories: r#"configured "path VAULT_RAFT_PATH" /vault/config/*; at /vault/file"#,
     recognition: &FINGERPRINT,
     probes: |_, _, container| single_probe(ID, container, &[CLIENT, PROBE].concat()),
     read,

@@ -79,7 +79,8 @@ pub use obstacle::{ExecVerb, Obstacle};
 pub use part::{CopyState, Needs, Part, PartCopy, Shortage};
 pub use pause::{WayOut, WritePause, Writes};
 pub use places::{
-    DataPlace, Files, FilesKind, PlaceContent, PlaceKind, SCRATCH_ANNOTATION, Survey,
+    DataPlace, File, Files, PlaceContent, PlaceKind, SCRATCH_ANNOTATION, SCRATCH_MEMORY, Survey,
+    declare_scratch,
 };
 pub use pod::{
     ContainerLog, ContainerState, DEFAULT_CONTAINER, DEFAULT_HELPER_IMAGE, End, FENCE_FINALIZER,

@@ -56,6 +56,8 @@ pub struct Pod {
     pub node: Option<NodeName>,
     /// `Pending`, `Running`, `Succeeded`, `Failed`, `Unknown`.
     pub phase: String,
+    /// When its kubelet has accepted it.
+    pub started: Option<Timestamp>,
     /// The reason in its status: `Evicted`, `NodeLost`.
     pub reason: String,
     /// The message in its status.
@@ -210,6 +212,18 @@ impl Pod {
             && self
                 .condition("Ready")
                 .is_some_and(|ready| ready.status == "True")
+    }
+
+    /// Whether it is ready, or may have been. The kubelet reports a new pod as not ready before it
+    /// starts a container, and changes the time of that condition only together with its status.
+    pub fn has_been_ready(&self) -> bool {
+        let Some(ready) = self.condition("Ready") else {
+            return self.has_run();
+        };
+        let times = ready.since.zip(self.started.or(self.meta.created));
+        let has_changed =
+            times.is_none_or(|(changed, started)| changed.duration_since(started).as_secs() > 1);
+        ready.status == "True" || (self.has_run() && has_changed)
     }
 
     /// Whether it is not ready because its node is down. The node controller changes only that

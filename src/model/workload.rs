@@ -488,6 +488,9 @@ pub struct ContainerSpec {
     pub sub_paths: BTreeMap<String, String>,
     /// The data directory, if `PGDATA`, `--datadir` or `--data-dir` sets it.
     pub data_directory: Option<String>,
+    /// The starts of the paths to which a script in its command copies or writes files.
+    pub filled_paths: Vec<String>,
+    pub has_read_only_root: bool,
     /// The directory of etcd's log, if `--wal-dir` sets it.
     pub wal_directory: Option<String>,
     /// The options of etcd for the TLS between its members, without their prefix `--peer-`:

@@ -5,15 +5,15 @@
 
 use itertools::Itertools;
 
+use super::losses::{self, describe};
 use super::{
     AdoptionStage, DebugStage, Effect, Goal, NextNode, Plan, RecreateStage, ResizeEffect, Returns,
     Stage, Summary, VolumeChoice,
 };
 use crate::model::{
-    Accepted, Allow, DataPlace, Objection, PlaceContent, PlaceKind, PodName, Rule,
-    SCRATCH_ANNOTATION,
+    Accepted, Allow, DataPlace, Namespace, Objection, PlaceContent, PlaceKind, PodName, Rule,
 };
-use crate::phrase::{bytes, few};
+use crate::phrase::few;
 
 /// What an effect does to the places of the members.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -153,6 +153,7 @@ enum Volumes {
 /// The sum of what one or more plans do to the data.
 #[derive(Clone, Debug, Default)]
 pub struct Account {
+    namespace: Namespace,
     volumes: Volumes,
     /// What an undo does to the volumes.
     reverted: Option<String>,
@@ -160,6 +161,9 @@ pub struct Account {
     /// Places that end, each with only the copies that stay.
     resynced: Vec<DataPlace>,
     unchecked: Vec<DataPlace>,
+    scratch: Vec<DataPlace>,
+    /// The memory of members without a PVC.
+    forgotten: Vec<DataPlace>,
 }
 
 impl Account {
@@ -167,6 +171,7 @@ impl Account {
         let mut account = Self::default();
         for plan in plans {
             let fates: Vec<Fate<'_>> = plan.steps().map(|step| step.effect.fate()).collect();
+            account.namespace.clone_from(&plan.workload.namespace);
             if plan.is_undo() {
                 account.reverted = Some(reverted(plan, &fates));
             } else {
@@ -190,12 +195,13 @@ impl Account {
             .copies
             .retain(|holder| !starts_as_primary && !ends_pod(plan, fates, holder));
 
-        let list = if place.content == PlaceContent::Unchecked {
-            &mut self.unchecked
-        } else if place.copies.is_empty() {
-            &mut self.lost
-        } else {
-            &mut self.resynced
+        let is_memory = place.kind == PlaceKind::Memory;
+        let list = match place.content {
+            PlaceContent::Unchecked => &mut self.unchecked,
+            PlaceContent::Scratch { .. } if !is_memory => &mut self.scratch,
+            _ if !place.copies.is_empty() => &mut self.resynced,
+            PlaceContent::Scratch { .. } => &mut self.forgotten,
+            PlaceContent::Data { .. } | PlaceContent::Unreadable => &mut self.lost,
         };
         if !list.iter().any(|other| other.is_same_as(&place)) {
             list.push(place);
@@ -213,40 +219,21 @@ impl Account {
         let members = self.lost.iter().map(|place| &place.member).unique();
         let objection = |member: &PodName| {
             let own = self.lost.iter().filter(|place| place.member == *member);
-            let places = own
-                .clone()
-                .map(|place| format!("{}{}", place.title(), amount(place)));
-            let places = few(&places.collect_vec());
-            if own
-                .clone()
-                .all(|place| place.kind == PlaceKind::UnpinnedVolume)
-            {
-                let reason = format!("{member} may get another node, and start empty: {places}");
-                return Rule::Ephemeral
-                    .permanent(reason)
-                    .requirement("a member must start with its data")
-                    .about(member.clone())
-                    .fix("pin that PV to its node: docs/findings.md#volume-unpinned");
-            }
-            let cure = if own.clone().all(|place| place.kind == PlaceKind::Unsaved) {
-                "put these values into the template; if one is not needed, list its name"
-            } else {
-                "move that data to a PVC; if it is not needed, list its name or mount path"
-            };
-            let reason = format!("{member} would lose what is not on a PVC: {places}");
-            Rule::Ephemeral
-                .permanent(reason)
-                .about(member.clone())
-                .fix(format!(
-                    "{cure} in the annotation {SCRATCH_ANNOTATION} of the StatefulSet"
-                ))
+            losses::objection(member, &own.collect_vec(), &self.namespace)
         };
         members.map(objection).collect()
     }
 
     /// Whether it has anything to say about a place beside the PVCs.
     pub fn has_remarks(&self) -> bool {
-        !(self.lost.is_empty() && self.resynced.is_empty() && self.unchecked.is_empty())
+        let lists = [
+            &self.lost,
+            &self.resynced,
+            &self.unchecked,
+            &self.scratch,
+            &self.forgotten,
+        ];
+        lists.iter().any(|list| !list.is_empty())
     }
 
     /// What follows from the effects alone, for plans in which nothing is lost.
@@ -291,6 +278,15 @@ impl Account {
                 describe(&self.resynced)
             ));
         }
+        if !self.forgotten.is_empty() {
+            let members = self.forgotten.iter().map(|place| &place.member);
+            let members = few(&members.collect_vec());
+            parts.push(format!("all state in the memory of {members} is lost"));
+        }
+        if !self.scratch.is_empty() {
+            let scratch = describe(&self.scratch);
+            parts.push(format!("deleted as scratch space: {scratch}"));
+        }
         if !self.unchecked.is_empty() {
             parts.push(format!(
                 "deleted without a check: {}",
@@ -334,6 +330,7 @@ fn ends(plan: &Plan, fates: &[Fate<'_>], place: &DataPlace) -> bool {
         | PlaceKind::EphemeralVolume
         | PlaceKind::ImageVolume
         | PlaceKind::Container
+        | PlaceKind::Memory
         | PlaceKind::MemoryTable => true,
     };
     is_left_behind && ends_pod(plan, fates, &place.member)
@@ -403,22 +400,6 @@ fn reverted(undo: &Plan, fates: &[Fate<'_>]) -> String {
         return format!("data of {members} is that of the old volumes again, without later writes");
     }
     format!("data of {members} is that of the old volumes again")
-}
-
-fn amount(place: &DataPlace) -> String {
-    match place.content {
-        PlaceContent::Data { bytes: Some(size) } => format!(" ({})", bytes(size)),
-        PlaceContent::Data { bytes: None } if place.kind == PlaceKind::Unsaved => String::new(),
-        PlaceContent::Data { bytes: None } => " (size unknown)".to_owned(),
-        PlaceContent::Unreadable => " (could not be read)".to_owned(),
-        PlaceContent::Unchecked => String::new(),
-    }
-}
-
-/// "emptyDir data of db-0 (4MiB)"
-fn describe(places: &[DataPlace]) -> String {
-    let one = |place: &DataPlace| format!("{} of {}{}", place.title(), place.member, amount(place));
-    few(&places.iter().map(one).collect_vec())
 }
 
 /// What overridden rules mean for the data.

@@ -21,6 +21,7 @@ mod early_route;
 mod effect;
 mod event;
 mod footprint;
+mod losses;
 mod operation;
 mod origin;
 mod pause;

@@ -16,6 +16,7 @@ mod related_objects;
 mod scalar;
 mod scheduling;
 mod scrub;
+mod start_script;
 mod storage;
 mod unreachable;
 mod workload;

@@ -134,6 +134,9 @@ struct PodSecurityContext {
 struct SecurityContext {
     #[prost(int64, optional, tag = "4")]
     run_as_user: Option<i64>,
+    #[prost(bool, optional, tag = "6")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    read_only_root_filesystem: Option<bool>,
 }
 
 #[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
@@ -256,6 +259,9 @@ struct PodStatus {
     #[prost(string, tag = "6")]
     #[serde(rename = "podIP")]
     pod_ip: String,
+    #[prost(message, optional, tag = "7")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    start_time: Option<Time>,
     #[prost(message, repeated, tag = "8")]
     container_statuses: Vec<ContainerStatus>,
     #[prost(message, repeated, tag = "10")]
@@ -343,6 +349,7 @@ impl From<Pod> for model::Pod {
         Self {
             node: super::non_empty(spec.node_name).map(Into::into),
             phase: status.phase,
+            started: status.start_time.and_then(Time::timestamp),
             reason: name_or_quote(status.reason),
             message: status.message.into(),
             conditions: exact(
@@ -475,6 +482,11 @@ impl From<Container> for model::ContainerSpec {
                 .or_else(|| option("--datadir"))
                 .or_else(|| option("--data-dir"))
                 .map(str::to_owned),
+            filled_paths: (raw.command.iter().chain(&raw.args))
+                .flat_map(|script| super::start_script::filled_paths(script))
+                .collect(),
+            has_read_only_root: (raw.security_context.as_ref())
+                .is_some_and(|context| context.read_only_root_filesystem == Some(true)),
             wal_directory: option("--wal-dir").map(str::to_owned),
             has_outside_settings: !raw.env_from.is_empty()
                 || raw.env.iter().any(EnvName::is_from_config_map),

@@ -26,6 +26,7 @@ mod exchange;
 mod failover;
 mod failover_faults;
 mod galera;
+mod generated_files;
 mod kafka;
 mod kept_volumes;
 mod layouts;

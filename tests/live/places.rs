@@ -72,7 +72,9 @@ fn data_beside_a_pvc_is_found_without_a_login_and_without_a_shell() {
     assert_shows(&namespace, "restart app --dry-run", 0, "every PVC is kept");
     proves("an empty emptyDir, and one that an init container fills, are scratch space");
 
-    sh("echo 1 >/store/id; mkdir /state; echo 2 >/state/id; echo 3 >/tmp/id");
+    sh("echo 1 >/store/id; mkdir /state; echo 2 >/state/id");
+    assert_shows(&namespace, "restart app --dry-run", 0, "every PVC is kept");
+    sh("for place in store state; do head -c 2097152 /dev/zero >/$place/file; done");
     let node = namespace.field("pod/app-0", "{.spec.nodeName}");
     for line in ["restart app --yes", &format!("drain {node} --dry-run")] {
         let refused = screen(&namespace, line, 4);
@@ -84,13 +86,25 @@ fn data_beside_a_pvc_is_found_without_a_login_and_without_a_shell() {
     proves("files in an emptyDir and in the layer of a container are not deleted");
 
     sh("echo 4 >/store/pvc/dump.rdb");
-    assert_shows(&namespace, "restart app --dry-run", 0, "every PVC is kept");
+    assert_shows(&namespace, "restart app --dry-run", 4, "emptyDir store (2");
+    sh("rm /store/file");
+    let named = "deleted as scratch space: files in container main of app-0 (2";
+    assert_shows(&namespace, "restart app --dry-run", 0, named);
     sh("sleep 600 3<>/store/id >/dev/null 2>&1 &");
     assert_shows(&namespace, "restart app --dry-run", 4, "emptyDir store (");
     let accepted = "restart app --yes --allow data-loss";
     assert_shows(&namespace, accepted, 0, "LOST with the pod: emptyDir store");
     assert_eq!(sh("cat /store/pvc/dump.rdb; ls /store").trim(), "4\npvc");
-    proves("beside a PVC in use, only an open file counts, and the plan names what is lost");
+    proves("beside a PVC in use, the layer is only named, and an open file needs the override");
+
+    sh("cd /store; seq 100000 | xargs touch; echo 1 >99");
+    assert_shows(
+        &namespace,
+        "restart app --dry-run",
+        4,
+        "emptyDir store (more than",
+    );
+    proves("the files beyond the limit of the list count as data");
 
     namespace.wait_for_ready_pods("db", 1);
     let rotate = "mariadb -uroot -pnot-a-secret -h127.0.0.1 -e \"ALTER USER IF EXISTS \
@@ -150,4 +164,51 @@ fn a_member_without_an_engine_keeps_its_files_or_fails_its_run() {
         "app-0 has STARTED EMPTY",
     );
     proves("a start script that wipes the volume fails the run");
+}
+
+#[test]
+fn the_archive_and_the_binary_log_are_data_also_under_tmp() {
+    let namespace = Namespace::new("data-logs");
+    let with = |image: &str, variable: &str, path: &str, arguments: &str| {
+        MISPLACED
+            .replace(
+                "mariadb:10.11",
+                &format!("{image}\n        args: [{arguments}]"),
+            )
+            .replace("MARIADB_ROOT_PASSWORD", variable)
+            .replace("/bitnami/mariadb", path)
+    };
+    let archive = "postgres, -c, archive_mode=on, -c, 'archive_command=cp %p /tmp/%f'";
+    let postgres = with(
+        "postgres:17",
+        "POSTGRES_PASSWORD",
+        "/var/lib/postgresql/data",
+        archive,
+    );
+    namespace.start(&postgres.replace("3306", "5432"), "db", 1);
+    namespace.sql("db-0", "CREATE TABLE t (); SELECT pg_switch_wal()");
+    eventually("a file in the archive", || {
+        let listed = namespace.exec("db-0", &["ls", "/tmp"]).ok();
+        listed.contains("0000000").then_some(()).ok_or(listed)
+    });
+    let refused = screen(&namespace, "restart db --dry-run", 4);
+    assert!(refused.contains("files in container"), "{refused}");
+    assert!(!refused.contains("annotate"), "{refused}");
+    proves("the archive of PostgreSQL is found in its archive_command");
+
+    namespace
+        .kubectl(&["delete", "sts,pvc", "--all", "--cascade=foreground"])
+        .ok();
+    let log = "--log-bin=/tmp/changes, --server-id=1";
+    let mariadb = with(
+        "mariadb:10.11",
+        "MARIADB_ROOT_PASSWORD",
+        "/var/lib/mysql",
+        log,
+    );
+    namespace.start(&mariadb, "db", 1);
+    let refused = screen(&namespace, "restart db --dry-run", 4);
+    assert!(refused.contains("files in container"), "{refused}");
+    assert!(!refused.contains("annotate"), "{refused}");
+    proves("the binary log of MariaDB is found in its options");
 }

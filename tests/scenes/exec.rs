@@ -79,7 +79,7 @@ impl Call {
     pub(crate) fn is_survey(&self) -> bool {
         self.argv
             .get(2)
-            .is_some_and(|script| script.contains("survey_layer"))
+            .is_some_and(|script| script.contains("//started"))
     }
 
     /// Returns the ordinal of the pod.

@@ -154,6 +154,7 @@ mod stops;
 mod storage;
 mod stored;
 mod suggestions;
+mod survey;
 mod sweep;
 mod template_cures;
 mod tenant_bounds;

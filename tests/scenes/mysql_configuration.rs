@@ -141,7 +141,6 @@ fn an_exchange_keeps_variables_and_events_and_names_the_rest() {
 #[test]
 fn the_rows_of_a_memory_table_are_data_unless_they_are_declared_scratch() {
     let scene = configured_primary();
-    scene.cluster(|cluster| cluster.survey = Some("written - /data\nnone - /\nend\n"));
     let dry_run = [&PROMOTE[..], &["--dry-run"]].concat();
     scene.run(&dry_run).expect_exit(0);
 

@@ -445,7 +445,7 @@ impl ServerState {
             return prints(format!("{}\t{mount}\n", self.cluster.used_bytes >> 10));
         }
         if call.is_survey() {
-            return survey(&self.cluster, &call);
+            return super::survey::answer(&self.cluster, &call);
         }
         if call.reads_log_file() {
             return prints(self.cluster.log_file);
@@ -466,20 +466,6 @@ impl ServerState {
             ));
         }
         answer
-    }
-}
-
-fn survey(cluster: &Cluster, call: &Call) -> Option<Answer> {
-    match cluster.survey {
-        Some("") => super::exec::exits(127, "sh: not found"),
-        Some(files) => prints(files),
-        None => {
-            let mut lines: Vec<String> = Vec::new();
-            for path in call.args() {
-                lines.push(format!("written - {path}\n"));
-            }
-            prints(lines.concat() + "none - /\nend\n")
-        }
     }
 }
 

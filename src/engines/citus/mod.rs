@@ -191,6 +191,7 @@ pub(super) const ENGINE: Engine = Engine {
     addition: AdditionMethod::by_template_or("SELECT citus_add_node(HOST, PORT)"),
     peer_ports: &[5432],
     log_files: postgres::ENGINE.log_files,
+    directories: postgres::ENGINE.directories,
     upgrades: super::upgrades::POSTGRES,
     ..Engine::UNKNOWN
 };

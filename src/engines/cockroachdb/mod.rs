@@ -47,6 +47,7 @@ const FINGERPRINT: Fingerprint = Fingerprint {
 pub(super) const ENGINE: Engine = Engine {
     name: ID,
     title: "CockroachDB",
+    directories: r#"configured "store s path"; at cockroach-data"#,
     recognition: &FINGERPRINT,
     probes: |_, _, container| single_probe(ID, container, SCRIPT),
     read,

@@ -48,6 +48,7 @@ const FINGERPRINT: Fingerprint = Fingerprint {
 pub(super) const ENGINE: Engine = Engine {
     name: "consul",
     title: "Consul",
+    directories: r#"configured "data-dir data_dir" /consul/config/*; at /consul/data"#,
     recognition: &FINGERPRINT,
     probes: |_, _, container| probes(container),
     read,

@@ -46,6 +46,7 @@ const FINGERPRINT: Fingerprint = Fingerprint {
 pub(super) const ENGINE: Engine = Engine {
     name: "etcd",
     title: "etcd",
+    directories: r#"configured "data-dir wal-dir ETCD_DATA_DIR ETCD_WAL_DIR"; at ./*.etcd"#,
     recognition: &FINGERPRINT,
     probes: |workload, _, container| client::probes(workload, container),
     read: topology::topology,

@@ -53,6 +53,8 @@ const FINGERPRINT: Fingerprint = Fingerprint {
 pub(super) const ENGINE: Engine = Engine {
     name: "kafka",
     title: "Kafka",
+    directories: r#"configured "log.dirs log.dir metadata.log.dir"
+        at /var/lib/kafka/data /tmp/kafka-logs /tmp/kraft-combined-logs"#,
     recognition: &FINGERPRINT,
     probes: |_, _, container| answers::probes(container),
     cluster_probes: &[answers::TOPICS, answers::VOTERS],

@@ -62,6 +62,7 @@ const CONSOLE: &[&str] = &[operations::CLIENT, include_str!("console.sh")];
 pub(super) const ENGINE: Engine = Engine {
     name: ID,
     title: "MongoDB",
+    directories: r#"configured "dbpath dbPath" /etc/mongod.conf; at /data/db /data/db/journal"#,
     is_verified: true,
     // mongosh starts Node.js, often under the CPU limit of its container.
     client_start_seconds: 15,

@@ -55,6 +55,10 @@ const CONSOLE: &[&str] = &[
 pub(super) const MYSQL: Engine = Engine {
     name: "mysql",
     title: "MySQL",
+    directories: r#"configured "datadir log-bin log_bin innodb-data-home-dir innodb_data_home_dir \
+        innodb-log-group-home-dir innodb_log_group_home_dir innodb-undo-directory \
+        innodb_undo_directory aria-log-dir-path aria_log_dir_path" \
+        /etc/my.cnf /etc/my.cnf.d/* /etc/mysql/*.cnf /etc/mysql/*.d/*"#,
     data_format: Some(DataFormat::Mysql),
     is_verified: true,
     recognition: &recognise::MYSQL,

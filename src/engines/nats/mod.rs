@@ -43,6 +43,7 @@ const FINGERPRINT: Fingerprint = Fingerprint {
 pub(super) const ENGINE: Engine = Engine {
     name: "nats",
     title: "NATS",
+    directories: r#"configured "store_dir store sd"; at /tmp/nats/jetstream"#,
     recognition: &FINGERPRINT,
     probes: |_, _, container| vec![server::probe(container)],
     read: topology::topology,

@@ -80,6 +80,7 @@ pub(super) const ENGINE: Engine = Engine {
     addition: AdditionMethod::VERIFIED,
     peer_ports: &[5432, 8008],
     log_files: postgres::ENGINE.log_files,
+    directories: postgres::ENGINE.directories,
     upgrades: super::upgrades::POSTGRES,
     ..Engine::UNKNOWN
 };

@@ -55,6 +55,10 @@ const CONSOLE: &[&str] = &[
 pub(super) const ENGINE: Engine = Engine {
     name: "postgres",
     title: "PostgreSQL",
+    directories: r#"data=${PGDATA:-/var/lib/postgresql/data}
+        configured "D data_directory data_dir" "$data"/postgresql*.conf "$data"/conf.d/* \
+        /opt/bitnami/postgresql/conf/conf.d/*
+        at "$data" "$data/pg_wal" "$data"/pg_tblspc/*"#,
     data_format: Some(DataFormat::Postgres),
     is_verified: true,
     has_postgres_poolers: true,

@@ -53,6 +53,9 @@ const FINGERPRINT: Fingerprint = Fingerprint {
 pub(super) const ENGINE: Engine = Engine {
     name: "rabbitmq",
     title: "RabbitMQ",
+    directories: r#"configured "RABBITMQ_MNESIA_BASE RABBITMQ_MNESIA_DIR RABBITMQ_QUORUM_DIR \
+        RABBITMQ_STREAM_DIR MNESIA_BASE MNESIA_DIR" /etc/rabbitmq/rabbitmq-env.conf
+        at /var/lib/rabbitmq/mnesia"#,
     recognition: &FINGERPRINT,
     probes: |_, _, container| answers::probes(container),
     cluster_probes: &[answers::QUEUES],

@@ -64,6 +64,7 @@ const CONSOLE: &[&str] = &[
 pub(super) const ENGINE: Engine = Engine {
     name: "redis",
     title: "Redis",
+    directories: "configured dir",
     data_format: Some(DataFormat::Redis),
     is_verified: true,
     recognition: &recognise::ServerOrSentinel,

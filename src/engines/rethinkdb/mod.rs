@@ -49,6 +49,7 @@ const SCRIPT: &str = concat!(include_str!("../env_or_file.sh"), include_str!("pr
 pub(super) const ENGINE: Engine = Engine {
     name: ID,
     title: "RethinkDB",
+    directories: r#"configured "directory d"; at rethinkdb_data"#,
     recognition: &FINGERPRINT,
     probes: |_, _, container| single_probe(ID, container, SCRIPT),
     read,

@@ -2,6 +2,8 @@
 
 #[cfg(target_os = "linux")]
 mod credentials;
+#[cfg(target_os = "linux")]
+mod directories;
 mod downtimes;
 mod hostile;
 mod markers;

@@ -66,8 +66,6 @@ fn other_commands() -> Vec<(String, Vec<String>)> {
         "print_inner_mounts /data",
     ];
     commands.push(("inner-mounts".to_owned(), Script::assemble(&mounts, &[])));
-    let survey = probe_argv(crate::engine_api::survey::SCRIPT, &[]);
-    commands.push(("survey".to_owned(), survey));
     for (number, script) in postgres::PROMOTION_PROBES.into_iter().enumerate() {
         commands.push((
             format!("postgres.promotion-probe-{number}"),
@@ -75,6 +73,9 @@ fn other_commands() -> Vec<(String, Vec<String>)> {
         ));
     }
     for engine in ENGINES {
+        assert_eq!(engine.directories.is_empty(), engine.is_generic());
+        let survey = crate::engine_api::survey::script(engine.directories);
+        commands.push((format!("{}.survey", engine.name), probe_argv(&survey, &[])));
         let opening = probe_argv(engine.operations.opening, &[]);
         commands.push((format!("{}.opening", engine.name), opening));
         let mut probes = engine.probes(&workload, &pod, &container);

@@ -52,6 +52,7 @@ const FINGERPRINT: Fingerprint = Fingerprint {
 pub(super) const ENGINE: Engine = Engine {
     name: ID,
     title: "YugabyteDB",
+    directories: r#"configured "fs_data_dirs fs_wal_dirs base_dir""#,
     recognition: &FINGERPRINT,
     probes: |_, _, container| single_probe(ID, container, SCRIPT),
     read,

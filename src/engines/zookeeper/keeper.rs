@@ -64,6 +64,9 @@ const MANUAL_REMOVAL_HINT: &str = "run `reconfig remove NUMBER` in clickhouse-ke
 pub(in crate::engines) const KEEPER: Engine = Engine {
     name: "clickhouse-keeper",
     title: "ClickHouse Keeper",
+    directories: r#"configured "log_storage_path snapshot_storage_path storage_path" \
+        /etc/clickhouse-keeper/*.xml /etc/clickhouse-keeper/*.d/*
+        at /var/lib/clickhouse-keeper /var/lib/clickhouse/coordination"#,
     recognition: &FINGERPRINT,
     probes: |_, _, container| single_probe(ID, container, SCRIPT),
     read,

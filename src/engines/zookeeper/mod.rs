@@ -54,6 +54,7 @@ const FINGERPRINT: Fingerprint = Fingerprint {
 pub(super) const ENGINE: Engine = Engine {
     name: "zookeeper",
     title: "ZooKeeper",
+    directories: r#"configured "dataDir dataLogDir" /conf/zoo.cfg"#,
     recognition: &FINGERPRINT,
     probes: |_, _, container| vec![server::probe(container)],
     read: topology::read,

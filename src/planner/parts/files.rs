@@ -40,7 +40,7 @@ pub(crate) fn judge(
         return Verdict::Passes;
     };
     let left = total(&files);
-    if left >= earlier_bytes / 2 || !files.iter().all(|one| one.are_all_new) {
+    if left >= earlier_bytes / 2 || !files.iter().all(|one| one.are_all_new()) {
         return Verdict::Passes;
     }
     Verdict::broken(format!(
@@ -51,7 +51,7 @@ pub(crate) fn judge(
 }
 
 /// What the containers of a member have on its PVCs; `None` if none of them was read.
-fn on_claims(situation: &Situation<'_>, member: &PodName) -> Option<Vec<Files>> {
+fn on_claims<'s>(situation: &Situation<'s>, member: &PodName) -> Option<Vec<&'s Files>> {
     let pod = situation.pod(member)?;
     let survey = situation.snapshot.survey_of(pod)?;
     let mut found = Vec::new();
@@ -68,7 +68,7 @@ fn on_claims(situation: &Situation<'_>, member: &PodName) -> Option<Vec<Files>> 
     (!found.is_empty()).then_some(found)
 }
 
-fn total(files: &[Files]) -> u64 {
-    let sizes = files.iter().filter_map(|one| one.bytes);
+fn total(files: &[&Files]) -> u64 {
+    let sizes = files.iter().map(|one| one.bytes());
     sizes.fold(0, u64::saturating_add)
 }

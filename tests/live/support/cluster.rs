@@ -40,6 +40,12 @@ pub(crate) fn load_image(image: &str) {
     script(&["image", "load", image]);
 }
 
+/// Loads one of the images of the clusters under another name.
+pub(crate) fn load_image_as(image: &str, name: &str) {
+    let archive = script(&["image", "path", image]);
+    script(&["image", "import", archive.trim(), name]);
+}
+
 /// Loads the image archive whose path is in a variable, under the name `docker.io/NAME`. Without
 /// one, the test counts as skipped.
 pub(crate) fn load_supplied_image(variable: &str, name: &str) -> bool {

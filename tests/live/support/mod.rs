@@ -34,7 +34,8 @@ pub(crate) use background::{BackgroundLoops, DETACHED, find_split_brain};
 pub(crate) use cases::{Case, FAULTS, cases};
 pub(crate) use change::Running;
 pub(crate) use cluster::{
-    ClusterObject, Node, enable_snapshots, load_image, load_supplied_image, network_volumes,
+    ClusterObject, Node, enable_snapshots, load_image, load_image_as, load_supplied_image,
+    network_volumes,
 };
 pub(crate) use conditions::TEAM_LABEL;
 pub(crate) use database::{Database, Engine, MARIADB, MYSQL, POSTGRES, REDIS, VALKEY};
