@@ -189,3 +189,18 @@ fn each_command_gives_the_recorded_answer() {
     let is_new = |line: &&String| RECORDED.lines().all(|recorded| recorded != *line);
     assert_eq!(lines.iter().filter(is_new).collect_vec(), [""; 0]);
 }
+
+#[test]
+fn no_command_lets_a_member_that_has_served_start_without_its_data() {
+    let has_only_copy = |line: &&str| !line.starts_with("PostgreSQL") && !line.contains("no PVC");
+    let lines = RECORDED.lines().filter(has_only_copy);
+    let hidden = lines.filter(|line| line.contains("other subPath") && !line.contains("caches"));
+    let hidden = hidden.filter(|line| !line.contains("never started") && !line.contains("rebuild"));
+    let hidden = hidden.collect_vec();
+    assert_eq!(hidden.len(), 80);
+    for line in hidden {
+        // A rollout begins with the highest ordinal, and waits for a lower one that is down.
+        let is_later = line.ends_with("rollout: memberDown");
+        assert!(line.contains("dataPlace") || is_later, "{line}");
+    }
+}

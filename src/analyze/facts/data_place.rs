@@ -2,10 +2,16 @@
 
 use std::path::{Path, PathBuf};
 
+use jiff::SignedDuration;
+
+use super::context::OrdinalContext;
 use crate::engine_api::Engine;
 use crate::engines;
-use crate::model::{ContainerSpec, Pod, Workload, mount_containing};
+use crate::model::{Claim, ContainerSpec, Pod, Workload, mount_containing};
 use crate::phrase::name_or_quote;
+
+/// The controller creates the first pod of a member at most so long after its PVCs.
+const CREATED_TOGETHER: SignedDuration = SignedDuration::from_secs(5);
 
 /// A directory on a volume of a pod.
 #[derive(PartialEq, Eq)]
@@ -151,6 +157,29 @@ impl Templates<'_> {
         }
         None
     }
+}
+
+/// Whether the mounts of a pod show where the data of its member is. Those of a pod that has never
+/// been ready may be the mistake that the next template corrects, unless earlier pods had them too.
+/// A return to the revision that all members had last is such a correction too.
+pub(super) fn shows_data_place(set: &Workload, ordinal: &OrdinalContext<'_>) -> bool {
+    let Some(pod) = ordinal.pod else {
+        return false;
+    };
+    // Without a readiness probe, a pod that crashes is ready for a moment at each start.
+    let status = &set.status;
+    if !pod.is_ready() && status.update_revision == status.current_revision {
+        return false;
+    }
+    if pod.has_been_ready() {
+        return true;
+    }
+    let is_of_earlier_pod = |claim: &Claim| {
+        let ages = claim.meta.created.zip(pod.meta.created);
+        ages.is_none_or(|(claim, pod)| pod.duration_since(claim) > CREATED_TOGETHER)
+    };
+    let mut claims = ordinal.claims.iter().filter_map(|pvc| pvc.claim);
+    pod.revision() == Some(&status.current_revision) && claims.any(is_of_earlier_pod)
 }
 
 /// What the template of its StatefulSet does to the data of a pod, which was made from an earlier

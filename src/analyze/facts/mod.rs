@@ -20,7 +20,7 @@ pub(super) mod revisions;
 pub(super) mod role_reset;
 pub mod route;
 pub(super) mod rows;
-pub(super) mod safety;
+pub(crate) mod safety;
 pub mod scheduling;
 pub(super) mod separation;
 pub(super) mod state;

@@ -7,11 +7,13 @@ use super::context::{DatabaseContext, OrdinalContext, SetContext};
 use super::data_place::{self, Displacement};
 use super::leadership::{Leadership, ReplicationState, is_receiving};
 use super::reach::{self, NodeAccess};
-use super::{PodState, Rollout, Safe, revisions, role_reset};
+use super::{PodState, Rollout, Safe, places, revisions, role_reset};
 use crate::model::ObjectionKind::{Permanent, Unknowable};
 use crate::model::{
     Code, Known, Member, Needs, Objection, Pdb, PodManagement, Resource, Role, Rule, Topology,
+    Workload,
 };
+use crate::phrase::text;
 use crate::{engine_api, engines, phrase};
 
 /// The inputs of the safety checks.
@@ -38,21 +40,19 @@ impl SafetyCheck<'_, '_> {
         }
         let mut found = Vec::new();
         self.check_primary(ordinal, &mut found);
+        let of_role = found.clone();
+        self.check_former_primary(ordinal, &mut found);
+        if ordinal.pod.is_some() {
+            self.check_pdb(ordinal, &mut found);
+            self.check_new_pod(ordinal, &mut found);
+            self.check_remaining_members(ordinal, &mut found);
+        }
+
         if let Some(down) = check_down(ordinal) {
             // The column needs no more reasons for a member that is down, but a command that
             // replaces its pod does.
-            let safe = Safe::No(found.iter().cloned().chain([down]).collect());
-            self.check_unready(ordinal, &mut found);
-            return (safe, found);
+            return (Safe::No([of_role, vec![down]].concat()), found);
         }
-        match eviction_blocker(self.context, ordinal) {
-            Ok(None) => {}
-            Ok(Some(why)) => found.push(Rule::Pdb.transient(why)),
-            Err(why) => found.push(Rule::Pdb.unknown(why)),
-        }
-        self.check_new_pod(ordinal, &mut found);
-        found.extend(self.check_data_place(ordinal));
-        self.check_remaining_members(ordinal, &mut found);
         let (unknown, known): (Vec<_>, Vec<_>) = found.into_iter().partition(Objection::is_unknown);
         let safe = match (&known[..], &unknown[..]) {
             ([], []) => Safe::Yes,
@@ -62,20 +62,24 @@ impl SafetyCheck<'_, '_> {
         (safe, [known, unknown].concat())
     }
 
-    /// The member of a pod that is not ready counts for the cluster if it responds.
-    fn check_unready(&self, ordinal: &OrdinalContext<'_>, found: &mut Vec<Objection>) {
+    fn check_former_primary(&self, ordinal: &OrdinalContext<'_>, found: &mut Vec<Objection>) {
         if role_reset::may_return_as_primary(self.database, self.context, self.topology, ordinal) {
             found.push(Rule::FormerPrimary.objection(
                 Unknowable,
                 "it may be the former primary, and start as a second one",
             ));
         }
-        if ordinal.pod.is_none() {
+    }
+
+    /// A PDB counts only ready pods, so the loss of another one takes nothing from it.
+    fn check_pdb(&self, ordinal: &OrdinalContext<'_>, found: &mut Vec<Objection>) {
+        if ordinal.state != PodState::Ready {
             return;
         }
-        self.check_new_pod(ordinal, found);
-        if self.topology.has_role(&ordinal.name) {
-            self.check_remaining_members(ordinal, found);
+        match eviction_blocker(self.context, ordinal) {
+            Ok(None) => {}
+            Ok(Some(why)) => found.push(Rule::Pdb.transient(why)),
+            Err(why) => found.push(Rule::Pdb.unknown(why)),
         }
     }
 
@@ -131,6 +135,7 @@ impl SafetyCheck<'_, '_> {
             found.push(Rule::RoleReset.objection(Unknowable, why));
         }
         self.check_data(ordinal, found);
+        found.extend(self.check_data_place(ordinal));
     }
 
     fn member(&self, ordinal: &OrdinalContext<'_>) -> Option<&Member> {
@@ -280,6 +285,9 @@ impl SafetyCheck<'_, '_> {
         if !has_only_copy || !gets_other_template || has_started_empty {
             return None;
         }
+        if !data_place::shows_data_place(set, ordinal) {
+            return None;
+        }
 
         let reported = member.and_then(|member| member.data_directory.clone());
         match data_place::of_next_pod(engine, set, ordinal.pod?, reported)? {
@@ -318,6 +326,10 @@ impl SafetyCheck<'_, '_> {
 
     /// Whether the remaining members suffice: for every part of the data and every quorum.
     fn check_remaining_members(&self, ordinal: &OrdinalContext<'_>, found: &mut Vec<Objection>) {
+        // The member of a pod that is not ready counts for the cluster only if it responds.
+        if ordinal.state != PodState::Ready && !self.topology.has_role(&ordinal.name) {
+            return;
+        }
         let role = self.member(ordinal).map(|member| &member.role);
         if let Some(Known::Value(Role::Primary | Role::StandbyLeader)) = role {
             if self.count_other_ready(ordinal) == 0 {
@@ -464,6 +476,12 @@ impl SafetyCheck<'_, '_> {
         if has_spare {
             return;
         }
+        if shows_no_role(self.database, self.context, self.engine)
+            && !keeps_state(self.context.workload)
+        {
+            found.push(self.unknown_copy(why));
+            return;
+        }
         let of_pdb =
             pdb.map_or_default(|pdb| format!(", and pdb/{} requires all members", pdb.meta.name));
         let reason = format!("cluster role unknown ({why}){of_pdb}");
@@ -482,6 +500,19 @@ impl SafetyCheck<'_, '_> {
         });
     }
 
+    /// A PDB shows that the other members can serve, but not that they have the data.
+    fn unknown_copy(&self, why: &str) -> Objection {
+        let reason =
+            format!("cluster role unknown ({why}), and without a PVC it may have the only copy");
+        let annotate = places::declare_memory(self.context.workload);
+        Rule::RoleUnconfirmed
+            .objection(Unknowable, reason)
+            .fix(text!(
+                "if the state in its memory may be lost, declare that: {}",
+                annotate
+            ))
+    }
+
     fn is_ready(&self, member: &Member) -> bool {
         self.database
             .ordinal_of(&member.pod)
@@ -489,12 +520,21 @@ impl SafetyCheck<'_, '_> {
     }
 }
 
-/// Whether no role can show that the other members work without one.
+/// Whether a PDB can show that the other members work without one, and no role can.
 pub(crate) fn relies_on_pdb(
     database: &DatabaseContext<'_>,
     context: &SetContext<'_>,
     engine: &str,
 ) -> bool {
+    shows_no_role(database, context, engine) && keeps_state(context.workload)
+}
+
+/// Whether a member has a PVC for its state, or may lose that state.
+pub(crate) fn keeps_state(set: &Workload) -> bool {
+    set.has_claims() || places::has_scratch_memory(set)
+}
+
+fn shows_no_role(database: &DatabaseContext<'_>, context: &SetContext<'_>, engine: &str) -> bool {
     let shows_role = |pod| engines::shows_role(context.workload, pod);
     engines::is_generic(engine) && !database.pods().any(shows_role)
 }

@@ -9,9 +9,8 @@
 use itertools::Itertools;
 use jiff::Timestamp;
 
-use super::restart::check_single_member;
+use super::restart::check_debugged_member;
 use crate::analyze::describe_exit;
-use crate::analyze::facts::Row;
 use crate::model::{
     Claim, ContainerState, End, HELPER_LABEL, Objection, Overrides, Pod, PodName, Role, Rule,
     SavedCopy,
@@ -320,7 +319,7 @@ fn objections(situation: &Situation<'_>, member: &PodName) -> Vec<Objection> {
         }
     }
     if let Some(row) = situation.row_of(member) {
-        found.extend(check_stop(situation, row));
+        found.extend(check_debugged_member(situation, row));
     }
     found
 }
@@ -343,31 +342,6 @@ fn check_pod(situation: &Situation<'_>, member: &PodName) -> Option<Objection> {
         return Some(Rule::Node.permanent(format!("node/{node} does not respond")));
     }
     None
-}
-
-/// The reasons against a restart, without those that the plan states or that a crash makes moot.
-pub(in crate::planner) fn check_stop(situation: &Situation<'_>, row: &Row) -> Vec<Objection> {
-    let is_down = is_server_down(situation, &row.pod);
-    let mut moot = Vec::new();
-    if is_down {
-        moot.extend([Rule::Pdb, Rule::RoleUnconfirmed, Rule::RoleUnknown]);
-    }
-    if situation.is_alone() {
-        moot.extend([
-            Rule::RoleUnconfirmed,
-            Rule::RoleUnknown,
-            Rule::NoPrimary,
-            Rule::FormerPrimary,
-            Rule::RoleReset,
-        ]);
-    }
-    if situation.is_alone() && is_down {
-        moot.extend([Rule::EmptyPrimary, Rule::History]);
-    }
-
-    let mut found = check_single_member(situation, row);
-    found.retain(|objection| !moot.contains(&objection.rule));
-    found
 }
 
 /// The reason why the volumes of a member cannot be copied.

@@ -14,7 +14,6 @@ use jiff::Timestamp;
 use serde::Serialize;
 
 use super::promote::{Method, Promote, successors};
-use super::restart::check_stop;
 use super::restart::member::replace;
 use crate::analyze::facts::{PodState, Row};
 use crate::model::{Accepted, Node, NodeName, Objection, Overrides, PodName, Resource, Rule};
@@ -28,7 +27,7 @@ use crate::planner::parts::draft::Draft;
 use crate::planner::parts::fixed_primary::why_primary_stays;
 use crate::planner::parts::members::{is_primary, replicas_of};
 use crate::planner::parts::pooler::can_pause_clients;
-use crate::planner::parts::stop::{Disruption, concerns_new_pod, may_stop_after};
+use crate::planner::parts::stop::{Moment, Stop, may_stop, may_stop_after};
 use crate::planner::parts::{access, downtime};
 
 /// Timeout of one request.
@@ -389,16 +388,14 @@ fn check_departure(
         }
         Way::Stop | Way::Move => {
             let mut found = check_eviction(situation, row, way == Way::Move, switchover.is_some());
-            // The old primary takes the place of its successor, so it will be as safe to stop as
-            // the successor is now.
-            let successor = situation
-                .rows()
-                .filter(|other| switchover.is_some_and(|switchover| switchover.to == other.pod));
-            let of_successor =
-                successor.flat_map(|other| check_eviction(situation, other, true, false));
-            found.extend(of_successor.filter(|objection| {
-                !concerns_new_pod(objection.rule) && objection.rule != Rule::Pdb
-            }));
+            if let Some(successor) = switchover.and_then(|one| situation.row_of(&one.to)) {
+                found.extend(may_stop(
+                    situation,
+                    successor,
+                    Stop::Drain,
+                    Moment::Successor,
+                ));
+            }
             found
         }
     }
@@ -411,15 +408,12 @@ pub(in crate::planner) fn check_eviction(
     moves: bool,
     is_demoted_first: bool,
 ) -> Vec<Objection> {
-    let mut found = check_stop(situation, row, Disruption::Move, is_demoted_first);
-    if situation.engine.is_generic() {
-        // Without an engine, no more is known than to `kubectl drain`. With two members, the quorum
-        // rule would never let either of them stop.
-        let is_pair = situation.database.rows.len() == 2;
-        found.retain(|objection| {
-            objection.rule != Rule::RoleUnconfirmed && !(is_pair && objection.rule == Rule::Quorum)
-        });
-    }
+    let mut found = may_stop(
+        situation,
+        row,
+        Stop::Drain,
+        Moment::of_stop(is_demoted_first),
+    );
 
     let keeps_writes =
         moves || is_demoted_first || situation.is_alone() || !situation.is_primary(&row.pod);

@@ -61,3 +61,12 @@ pub(crate) fn is_first_ordinal(situation: &Situation<'_>, member: &PodName) -> b
     let set = situation.set_of(member.as_str());
     *member == set.pod_name(set.first_ordinal)
 }
+
+/// Whether the container of a member's server may be running.
+pub(crate) fn is_running(situation: &Situation<'_>, row: &Row) -> bool {
+    situation.pod(&row.pod).is_some_and(|pod| {
+        situation
+            .container(pod)
+            .is_none_or(|container| pod.runs(&container))
+    })
+}

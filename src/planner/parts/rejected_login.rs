@@ -19,10 +19,6 @@ pub(crate) fn permit_restart(
     pod: &PodName,
     objections: &mut Vec<Objection>,
 ) {
-    if !is_rejected(situation, pod) {
-        return;
-    }
-    objections.retain(|objection| objection.rule != Rule::NoPrimary || !objection.is_unknown());
     for objection in objections.iter_mut() {
         if objection.rule == Rule::RoleUnknown {
             objection.rule = Rule::RoleUnconfirmed;

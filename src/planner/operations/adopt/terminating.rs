@@ -5,7 +5,7 @@ use jiff::Timestamp;
 
 use super::steps::{BIND_TIMEOUT, undo_by};
 use super::{Adopt, refusal};
-use crate::model::{Claim, Rule, Volume, VolumeSource};
+use crate::model::{Claim, Volume, VolumeSource};
 use crate::plan::{
     Adoption, AdoptionStage, Effect, Goal, ObjectRef, Phase, Plan, Returns, RunId, Step, Summary,
     Timeout, Undo,
@@ -13,7 +13,7 @@ use crate::plan::{
 use crate::planner::parts::downtime::{self, Downtime, Start, Work};
 use crate::planner::parts::draft::Draft;
 use crate::planner::parts::owner::{self, Touched};
-use crate::planner::parts::stop::{Disruption, may_stop, outage_note};
+use crate::planner::parts::stop::{Moment, Stop, may_stop, outage_note};
 use crate::planner::parts::{access, hold};
 use crate::planner::{Refusal, START_TIMEOUT, Situation};
 
@@ -43,8 +43,7 @@ pub fn rebind_terminating(
     let row = situation.row_of(member).filter(|row| row.wanted)?;
     situation.pod(member)?;
 
-    let mut objections = may_stop(situation, row, Disruption::Restart, false);
-    objections.retain(|objection| objection.rule != Rule::Claim);
+    let mut objections = may_stop(situation, row, Stop::Rebind, Moment::Now);
     objections.extend(owner::check(situation, Touched::Placement));
     objections.extend(access::check_rebinding(situation));
     let accepted = match request.overrides.accept(objections) {

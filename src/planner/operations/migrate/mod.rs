@@ -153,9 +153,6 @@ pub fn migrate(
     move_kind.awaits_node = node_wait.is_some();
 
     let mut objections = objections::objections(situation, &member, to, move_kind);
-    if !move_kind.node_off && !is_rebuild {
-        objections.extend(downtime::objections(situation, pod_name));
-    }
     if let Destination::Node(target) = to
         && !is_rebuild
     {

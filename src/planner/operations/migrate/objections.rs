@@ -8,7 +8,7 @@ use crate::plan::{Check, DowntimeStage, Goal, Plan, PodIs, Stage};
 use crate::planner::Situation;
 use crate::planner::parts::objections::{check_autoscalers, check_not_deleting, check_rollout};
 use crate::planner::parts::owner::{self, Touched};
-use crate::planner::parts::stop::{Disruption, applies_once_prepared, may_stop};
+use crate::planner::parts::stop::{Moment, Stop, may_stop, once_prepared};
 
 /// The properties of a migration that select its checks.
 #[derive(Clone, Copy)]
@@ -166,7 +166,7 @@ pub(in crate::planner) fn recheck(
             };
             let mut found = objections(situation, &member, destination, move_kind);
             if is_drained {
-                found.retain(|objection| applies_once_prepared(member.row, objection.rule));
+                once_prepared(member.row, &mut found);
             }
             plan.overrides().remaining(found)
         }
@@ -258,12 +258,12 @@ fn check_safe_to_stop(
     member: &MemberVolumes<'_>,
     move_kind: MoveKind,
 ) -> Vec<Objection> {
-    let how = match (move_kind.is_rebuild, move_kind.node_off) {
-        // Nothing is stopped, and the old volumes are not used again.
-        (true, true) => return lower_ordinals(situation, member),
-        (true, false) => Disruption::Rebuild,
-        (false, true) => Disruption::MoveOffDeadNode,
-        (false, false) => Disruption::Move,
+    let is_down = move_kind.node_off || member.row.state != PodState::Ready;
+    let stop = match (move_kind.is_rebuild, move_kind.node_off) {
+        (true, _) if is_down => Stop::RebuildWhileDown,
+        (true, _) => Stop::Rebuild,
+        (false, true) => Stop::MoveOffDeadNode,
+        (false, false) => Stop::Move,
     };
     let with_hint = |objection: Objection| {
         if objection.rule != Rule::Primary {
@@ -282,16 +282,13 @@ fn check_safe_to_stop(
             .under(rule)
             .fix(switchover::hint(situation, member.row))
     };
-    may_stop(situation, member.row, how, move_kind.is_demoted_first)
-        .into_iter()
-        .map(with_hint)
-        .collect()
-}
-
-/// With `OrderedReady`, a member gets no new pod while a lower ordinal is down.
-/// <https://kubernetes.io/docs/concepts/workloads/controllers/statefulset/#deployment-and-scaling-guarantees>
-fn lower_ordinals(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Objection> {
-    let mut found = may_stop(situation, member.row, Disruption::Rebuild, false);
-    found.retain(|objection| objection.rule == Rule::LowerOrdinals);
-    found
+    may_stop(
+        situation,
+        member.row,
+        stop,
+        Moment::of_stop(move_kind.is_demoted_first),
+    )
+    .into_iter()
+    .map(with_hint)
+    .collect()
 }

@@ -8,7 +8,7 @@ use crate::planner::Situation;
 use crate::planner::operations::promote::{Promote, successors};
 use crate::planner::parts::fixed_primary::why_primary_stays;
 use crate::planner::parts::members::replicas_of;
-use crate::planner::parts::stop::{Disruption, may_stop};
+use crate::planner::parts::stop::{Moment, Stop, may_stop};
 
 impl Migrate {
     /// The request for the switchover from a member.
@@ -48,13 +48,8 @@ pub fn successor(
 /// Whether the primary can do without `replica`. The migrated member takes its place, so a
 /// switchover is in vain otherwise.
 fn is_dispensable(situation: &Situation<'_>, replica: &Row, overrides: &Overrides) -> bool {
-    let objections = overrides.remaining(may_stop(situation, replica, Disruption::Move, false));
-    !objections.iter().any(|objection| {
-        matches!(
-            objection.rule,
-            Rule::LastReplica | Rule::SyncStandby | Rule::InSync
-        )
-    })
+    let objections = may_stop(situation, replica, Stop::Move, Moment::Successor);
+    overrides.remaining(objections).is_empty()
 }
 
 /// The fix for a primary that has no [`successor`].

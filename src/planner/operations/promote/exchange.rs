@@ -27,6 +27,7 @@ use crate::planner::parts::draft::Draft;
 use crate::planner::parts::fence::fence_step;
 use crate::planner::parts::fixed_primary::check_other_primary;
 use crate::planner::parts::members::is_first_ordinal;
+use crate::planner::parts::stop::{Moment, Stop, may_stop};
 use crate::planner::parts::{commits, early_route, hold, role_reset};
 use crate::planner::{START_TIMEOUT, Situation};
 
@@ -71,12 +72,7 @@ impl<'a> Exchange<'a> {
         found.extend(self.check_commits(situation));
         found.extend(consumers::check_position_kept(situation, &self.parts.to));
         if let Some(primary) = situation.row_of(&self.parts.from) {
-            let objections = primary.objections.iter();
-            found.extend(
-                objections
-                    .filter(|objection| objection.rule == Rule::LowerOrdinals)
-                    .cloned(),
-            );
+            found.extend(may_stop(situation, primary, Stop::Exchange, Moment::Now));
         }
         found
     }

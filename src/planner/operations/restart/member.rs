@@ -11,6 +11,7 @@ use crate::plan::{
 };
 use crate::planner::parts::downtime::{self, Downtime, SAFE_TIMEOUT, Start};
 use crate::planner::parts::draft::Draft;
+use crate::planner::parts::members::is_running;
 use crate::planner::parts::rejoined::has_rejoined;
 use crate::planner::{START_SECONDS, Situation};
 
@@ -179,13 +180,4 @@ fn needs_other_repairs(situation: &Situation<'_>, restart: &Restart, row: &Row) 
             .pending(situation)
             .iter()
             .any(|other| other.pod != row.pod && is_down(other))
-}
-
-/// Whether the container of a member's server may be running.
-pub(super) fn is_running(situation: &Situation<'_>, row: &Row) -> bool {
-    situation.pod(&row.pod).is_some_and(|pod| {
-        situation
-            .container(pod)
-            .is_none_or(|container| pod.runs(&container))
-    })
 }

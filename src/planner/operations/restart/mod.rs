@@ -20,15 +20,16 @@ use crate::model::{
 };
 use crate::plan::{ObjectRef, Plan, RestartKind, Revert, RollingRestart, RunId};
 use crate::planner::parts::fixed_primary::why_primary_stays;
+use crate::planner::parts::members::is_running;
 use crate::planner::parts::members::{is_primary, replicas_of};
 use crate::planner::parts::objections::check_not_deleting;
 use crate::planner::parts::owner::{self, Touched};
-use crate::planner::parts::stop::{Disruption, may_stop};
+use crate::planner::parts::stop::{Moment, Stop, may_stop};
 use crate::planner::{Refusal, Situation};
 pub use cost::{Cost, cost_of_actions};
 pub(in crate::planner) use rollout::freeze_step;
 pub use rollout::upgrade_notes;
-pub(in crate::planner) use safety::{check_database, check_next, check_stop};
+pub(in crate::planner) use safety::{check_database, check_next};
 
 /// A rolling restart, with the overrides that apply to each of its runs.
 #[derive(Clone, Debug)]
@@ -176,7 +177,7 @@ impl Restart {
             let is_parallel =
                 situation.set_of(row.pod.as_str()).pod_management == PodManagement::Parallel;
             (
-                is_parallel && member::is_running(situation, row),
+                is_parallel && is_running(situation, row),
                 is_parallel && row.role.value().is_some_and(|role| *role != Role::Detached),
             )
         });
@@ -362,9 +363,10 @@ fn pod_actions(situation: &Situation<'_>, restart: &Restart) -> Result<Schedule,
                 // The old primary takes the place of its successor, so it will be as safe to stop
                 // as the successor is now.
                 let successor = situation.rows().filter(|row| Some(&row.pod) == to.as_ref());
-                foreseen.extend(
-                    successor.flat_map(|row| may_stop(situation, row, Disruption::Restart, false)),
-                );
+                foreseen
+                    .extend(successor.flat_map(|row| {
+                        may_stop(situation, row, Stop::Restart, Moment::Successor)
+                    }));
                 actions.push(Action::Switchover {
                     from: row.pod.clone(),
                     to,
@@ -475,8 +477,8 @@ pub fn plan_action(
     Some(plan.with_step_timeout(restart.rolling.step_timeout))
 }
 
-/// The reasons against replacing the pod of one member, whatever the state of a rollout is.
-pub(in crate::planner) fn check_single_member(
+/// The reasons against stopping one member for `debug`.
+pub(in crate::planner) fn check_debugged_member(
     situation: &Situation<'_>,
     row: &Row,
 ) -> Vec<Objection> {
@@ -484,7 +486,7 @@ pub(in crate::planner) fn check_single_member(
         rolling: select_pods(situation, RestartKind::Member, Some(&row.pod), None),
         overrides: Overrides::default(),
     };
-    let mut found = safety::check_member(situation, &restart, row, false);
+    let mut found = may_stop(situation, row, Stop::Debug, Moment::Now);
     found.extend(safety::check_start_script(situation, &restart, row, false));
     found.extend(check_operator(situation, &restart));
     found

@@ -1,22 +1,19 @@
 //! Reasons not to restart a member now.
 
-use super::{Restart, database_objections, member, rollout};
+use super::{Restart, database_objections, rollout};
 use crate::analyze::broken_reason;
 use crate::analyze::facts::{PodState, Row};
-use crate::model::{
-    Code, Known, Objection, ObjectionKind, PodName, Role, Rule, SyncState, Verdict, Workload,
-};
+use crate::model::{Code, Known, Objection, ObjectionKind, PodName, Role, Rule, Verdict, Workload};
 use crate::phrase::{kubectl, text};
 use crate::plan::RestartKind;
 use crate::planner::Situation;
-use crate::planner::parts::crash_loop::is_server_down;
+use crate::planner::parts::rejected_login;
 use crate::planner::parts::rejoined::{has_rejoined, is_ready};
 use crate::planner::parts::role_reset::{
     check_template_of_primary, declare_hint, has_template_of_replicas, role_may_change,
     start_script,
 };
-use crate::planner::parts::stop::{Disruption, check_restart, may_stop};
-use crate::planner::parts::{downtime, rejected_login};
+use crate::planner::parts::stop::{Moment, Stop, may_stop};
 
 /// Whether a primary is not the member that templates with fixed roles make the primary.
 pub(super) fn has_moved(situation: &Situation<'_>, primary: &Row) -> bool {
@@ -163,29 +160,12 @@ pub(super) fn check_member(
     row: &Row,
     is_demoted_first: bool,
 ) -> Vec<Objection> {
-    let mut found = check_stop(situation, row, Disruption::Restart, is_demoted_first);
-    if restart.rolling.revert.is_some() {
-        // It is the way back for a member that has started empty.
-        found.retain(|objection| objection.rule != Rule::DataPlace);
-    }
-    rejected_login::permit_restart(situation, &row.pod, &mut found);
-    found
-}
-
-/// Like [`check_member`], whatever follows the stop.
-pub(in crate::planner) fn check_stop(
-    situation: &Situation<'_>,
-    row: &Row,
-    how: Disruption,
-    is_demoted_first: bool,
-) -> Vec<Objection> {
-    let mut found = may_stop(situation, row, how, is_demoted_first);
-    if row.state == PodState::Ready {
-        found.extend(downtime::objections(situation, &row.pod));
-    } else if row.role.value().is_none() {
-        found.extend(check_unresponsive(situation, row));
-    }
-    found
+    let stop = if restart.rolling.revert.is_some() {
+        Stop::Revert
+    } else {
+        Stop::Restart
+    };
+    may_stop(situation, row, stop, Moment::of_stop(is_demoted_first))
 }
 
 /// Whether a ready member is refused until it reports its role. Advice on its start script would
@@ -265,55 +245,4 @@ pub(super) fn check_new_template(
 pub(super) fn is_only_member_down(situation: &Situation<'_>, restart: &Restart) -> bool {
     let pending = restart.pending(situation);
     situation.is_alone() && pending.iter().all(|row| row.state != PodState::Ready)
-}
-
-/// The checks of a member that is neither ready nor responds. It may be the primary, or may have
-/// been.
-fn check_unresponsive(situation: &Situation<'_>, row: &Row) -> Vec<Objection> {
-    let mut found = Vec::new();
-    let findings = &situation.database.findings;
-    for finding in findings.iter().filter(|finding| {
-        matches!(
-            finding.code,
-            Code::FormerPrimary | Code::PrimaryRestartsEmpty
-        )
-    }) {
-        let status = situation.command("status", "");
-        let objection = Rule::History
-            .permanent(finding.message())
-            .requirement(finding.why.without_flags());
-        found.push(objection.fix(text!("{} shows what to do first", status)));
-    }
-
-    // Its memory is lost already, and no other member follows it.
-    if situation.is_alone() && is_server_down(situation, &row.pod) {
-        return found;
-    }
-
-    let has_primary = situation.topology.primaries().next().is_some();
-    let hint = "make sure that its PVC has its latest data: in an append-only file, or saved at a \
-                clean shutdown";
-    if !has_primary && let Some(objection) = check_restart(situation, &row.pod) {
-        found.push(objection.fix(hint));
-    }
-    if matches!(row.sync, Some(SyncState::Sync | SyncState::Quorum)) {
-        let reason = format!(
-            "{} still confirms commits as a synchronous replica",
-            row.pod
-        );
-        found.push(Rule::SyncStandby.transient(reason));
-    }
-
-    // Without automatic failover, replicas have no votes.
-    if member::is_running(situation, row) && !(has_primary && situation.topology.has_manual_roles())
-    {
-        let reason = format!(
-            "{} runs, but its role is unknown ({})",
-            row.pod,
-            row.role.why().unwrap_or_default()
-        );
-        let rule = "it may still serve clients, vote, or be recovering its data";
-        found.push(Rule::RoleUnconfirmed.unknown(reason).requirement(rule));
-    }
-    found
 }

@@ -6,7 +6,7 @@ use crate::planner::Situation;
 use crate::planner::operations::promote::{self, loss};
 use crate::planner::operations::scale::objections::{check_data_kept, scale_down_objections};
 use crate::planner::operations::scale::{down, up};
-use crate::planner::operations::{debug, drain, migrate, restart};
+use crate::planner::operations::{drain, migrate, restart};
 use crate::planner::parts::objections::check_other_copies;
 use crate::planner::parts::stop;
 
@@ -76,14 +76,14 @@ pub(super) fn judge(situation: &Situation<'_>, plan: &Plan, to: &SafeTo) -> Verd
         SafeTo::Empty(pod) => Vec::from_iter(check_other_copies(situation, pod)),
         SafeTo::Stop { pod, is_prepared } => {
             plan.overrides()
-                .remaining(check_stop(situation, plan, pod, *is_prepared))
+                .remaining(recheck_stop(situation, plan, pod, *is_prepared))
         }
     };
     Verdict::from_iter(objections)
 }
 
 /// Each command has its own reasons against a stop.
-fn check_stop(
+fn recheck_stop(
     situation: &Situation<'_>,
     plan: &Plan,
     pod: &ObjectRef,
@@ -96,7 +96,7 @@ fn check_stop(
     }
     if plan.debug_target().is_some() {
         return stop::recheck(situation, plan, pod, is_prepared, |row| {
-            debug::check_stop(situation, row)
+            restart::check_debugged_member(situation, row)
         });
     }
 
