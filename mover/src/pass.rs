@@ -29,7 +29,7 @@ use super::session::inodes;
 use super::throttle::Throttle;
 use super::tls;
 use super::verify::{amount, verify};
-use super::walk::{OnVanished, ScannedEntry, resolve_hard_links, walk};
+use super::walk::{OnVanished, ScannedEntry, has_lost_and_found, resolve_hard_links, walk};
 
 /// Timeout for connecting to the receiver.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
@@ -136,6 +136,7 @@ pub(super) fn verify_only(request: &SendRequest, events: &EventWriter) -> Result
         purpose: Purpose::Verify,
         allocated: 0,
         inodes: 0,
+        has_lost_and_found: false,
     })?;
     control.send(&Frame::Listed)?;
     match control.receive()? {
@@ -280,6 +281,7 @@ impl<'a> Pass<'a> {
             purpose: Purpose::Copy(self.request.pass),
             allocated,
             inodes,
+            has_lost_and_found: has_lost_and_found(&self.root),
         })?;
         let (mut batch, mut encoded) = (Vec::new(), Vec::new());
         for entry in entries {

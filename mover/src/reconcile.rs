@@ -14,7 +14,7 @@ use super::listing::Listing;
 use super::metadata::chmod;
 use super::parallel;
 use super::root::Root;
-use super::walk::ScannedEntry;
+use super::walk::{LOST_AND_FOUND, ScannedEntry};
 
 /// Modes that let a process without root access its own files. The final modes are set at the end
 /// of the pass.
@@ -74,6 +74,24 @@ pub(super) fn reconcile(
     }
     parallel::map(root, &missing, |root, entry| create_entry(root, entry))?;
     Ok(result)
+}
+
+/// Removes the empty `lost+found` of a new file system. A server that has not had one may refuse
+/// it, as Kafka does, and `fsck` creates it again when it needs it. One with files stays, and so
+/// does one that the owner of the root protects.
+pub(super) fn remove_lost_and_found(root: &Root) -> Result<(), Fault> {
+    match rustix::fs::unlinkat(root.fd(), LOST_AND_FOUND, AtFlags::REMOVEDIR) {
+        Ok(())
+        | Err(
+            Errno::NOENT
+            | Errno::NOTDIR
+            | Errno::NOTEMPTY
+            | Errno::EXIST
+            | Errno::ACCESS
+            | Errno::PERM,
+        ) => Ok(()),
+        Err(errno) => Err(Fault::at("remove", LOST_AND_FOUND, errno)),
+    }
 }
 
 fn grant_owner_access(root: &Root, existing: &[ScannedEntry]) -> Result<(), Fault> {

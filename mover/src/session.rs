@@ -15,7 +15,7 @@ use super::free_space;
 use super::listing::Listing;
 use super::metadata::is_foreign_root;
 use super::owners::{check_owners, take_ownership};
-use super::reconcile::reconcile;
+use super::reconcile::{reconcile, remove_lost_and_found};
 use super::request::TakeOwnership;
 use super::root::Root;
 use super::settle::settle;
@@ -82,17 +82,18 @@ impl Session {
 
     /// Serves the control connection.
     pub(super) fn serve_control(&self, channel: &mut Channel) -> Result<(), Fault> {
-        let (purpose, allocated, inodes) = match channel.receive()? {
+        let (purpose, allocated, inodes, has_lost_and_found) = match channel.receive()? {
             Frame::Begin {
                 purpose,
                 allocated,
                 inodes,
-            } => (purpose, allocated, inodes),
+                has_lost_and_found,
+            } => (purpose, allocated, inodes, has_lost_and_found),
             other => return Err(unexpected(&other)),
         };
         self.receive_listing(channel)?;
         match purpose {
-            Purpose::Copy(_) => self.prepare(channel, allocated, inodes)?,
+            Purpose::Copy(_) => self.prepare(channel, allocated, inodes, has_lost_and_found)?,
             // The sender opens its data connections after this response, because they need the
             // listing.
             Purpose::Verify => {
@@ -141,7 +142,13 @@ impl Session {
             .map_err(|_| Fault::protocol("the listing arrived twice"))
     }
 
-    fn prepare(&self, channel: &mut Channel, allocated: u64, inodes: u64) -> Result<(), Fault> {
+    fn prepare(
+        &self,
+        channel: &mut Channel,
+        allocated: u64,
+        inodes: u64,
+        has_lost_and_found: bool,
+    ) -> Result<(), Fault> {
         let listing = self.listing()?;
         if listing.entries().is_empty() {
             return Err(Fault::protocol("the listing is empty"));
@@ -149,6 +156,9 @@ impl Session {
         let existing = walk(&self.root, OnVanished::Fault)?;
         check_owners(listing, &existing[0])?;
         free_space::check(&self.root, &existing, allocated, inodes)?;
+        if !has_lost_and_found {
+            remove_lost_and_found(&self.root)?;
+        }
         let reconciled = reconcile(&self.root, listing, &existing)?;
         for batch in reconciled.existing_files.chunks(EXISTING_FILES_PER_FRAME) {
             let batch: Vec<ExistingFile> = batch.to_vec();

@@ -15,7 +15,12 @@ use super::parallel;
 use super::root::{Root, file_type, stat};
 
 /// Part of the file system, not of the data.
-const LOST_AND_FOUND: &[u8] = b"lost+found";
+pub(super) const LOST_AND_FOUND: &[u8] = b"lost+found";
+
+/// Whether a volume has that directory, which no listing contains.
+pub(super) fn has_lost_and_found(root: &Root) -> bool {
+    stat(root.fd(), LOST_AND_FOUND).is_ok_and(|found| file_type(&found) == FileType::Directory)
+}
 
 /// How to handle an entry that disappears while it is listed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -276,6 +276,20 @@ fn holes_take_no_space_in_the_index() {
 }
 
 #[test]
+fn a_lost_and_found_that_the_source_lacks_is_removed_unless_it_has_files() {
+    for has_files in [false, true] {
+        let pair = Pair::new();
+        let directory = pair.target.join("lost+found");
+        fs::create_dir(&directory).unwrap();
+        if has_files {
+            fs::write(directory.join("#12"), b"recovered").unwrap();
+        }
+        pair.last().unwrap();
+        assert_eq!(directory.exists(), has_files);
+    }
+}
+
+#[test]
 fn nothing_is_written_through_a_link_and_lost_and_found_is_not_touched() {
     let pair = Pair::new();
     let outside = tempfile::TempDir::new().unwrap();

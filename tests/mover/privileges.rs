@@ -30,7 +30,6 @@ fn a_target_that_is_too_small_is_refused_before_any_write() {
     assert!(pair.target.join("lost+found").exists());
     fs::remove_file(pair.source.join("a")).unwrap();
     pair.last().unwrap();
-    assert!(pair.target.join("lost+found").exists());
     // Empty files need inodes, too.
     let few = Disk::new(16, &["-N", "64"]);
     pair.target = few.path();
@@ -113,6 +112,29 @@ fn unprivileged(pair: &mut Pair) {
         id: NOBODY,
         program,
     });
+}
+
+#[test]
+#[ignore = "needs root"]
+fn a_new_disk_keeps_its_lost_and_found_only_if_the_source_has_one() {
+    for (source_has_one, is_root) in [(false, true), (false, false), (true, true), (true, false)] {
+        let disk = Disk::new(16, &[]);
+        let mut pair = Pair::new();
+        pair.target = disk.path();
+        fs::write(pair.source.join("meta.properties"), b"version=1").unwrap();
+        if source_has_one {
+            fs::create_dir(pair.source.join("lost+found")).unwrap();
+        }
+        if !is_root {
+            unprivileged(&mut pair);
+            give(&pair.source);
+        }
+        assert!(pair.target.join("lost+found").exists());
+        pair.live().unwrap();
+        pair.last().unwrap();
+        assert_eq!(pair.target.join("lost+found").exists(), source_has_one);
+        assert_equal(&pair.source, &pair.target, "a new disk");
+    }
 }
 
 fn give(path: &Path) {

@@ -55,6 +55,8 @@ pub(super) enum Frame<'a> {
         purpose: Purpose,
         allocated: u64,
         inodes: u64,
+        /// Whether the source has that directory.
+        has_lost_and_found: bool,
     },
     /// Part of the listing.
     Entries(Vec<Entry>),
