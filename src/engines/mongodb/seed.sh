@@ -5,9 +5,9 @@
 input_file=$1 replica_set=$2
 
 wait_for_input "$input_file"
-read -r per_database for_indexes dir <"$input_file" || [ -n "$dir" ]
+read -r owner per_database for_indexes dir <"$input_file" || [ -n "$dir" ]
 mkdir -p "$dir"
-start_standalone "$dir" "$per_database" "$for_indexes"
+start_standalone "$dir" "$per_database" "$for_indexes" "$owner"
 attempt evaluate '
 var local = logIn().getSiblingDB("local"), config = {_id: args[0], version: 1, protocolVersion: 1, members: [{_id: 0, host: "seed.invalid:27017"}]};
 // Of two configurations with the same version, that of the later term wins. Terms exist since 4.4.
