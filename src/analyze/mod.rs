@@ -34,6 +34,7 @@ pub(crate) use facts::owners::{gitops_owner, template_advice};
 pub(crate) use facts::role_reset::is_for_primary;
 pub(crate) use facts::route::{POD_NAME_LABEL, is_for_writes, is_primary_label, is_replica_label};
 use facts::safety::SafetyCheck;
+pub use facts::shared_files::possible_sharers;
 use facts::state::crash_looping_container;
 pub(crate) use facts::state::{broken_reason, describe_exit, is_kubelet_silent, start_failure};
 use facts::{Facts, copies, ephemeral, head, members, revisions, rows, separation, verdict};

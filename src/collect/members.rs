@@ -11,6 +11,7 @@ use futures_util::stream::{self, StreamExt};
 use itertools::Itertools;
 
 use super::probes::{PendingProbe, SharedTimeout, is_node_down, send_probes};
+use super::sharers::locate_files;
 use super::{Collected, Probing, ReadRequest, read_recipients, shared_passwords};
 use crate::analyze::{Criteria, group_by_links, possible_followers};
 use crate::cluster::{Cluster, ClusterError};
@@ -112,6 +113,10 @@ pub async fn probe_members(
             output.namespace != set.meta.namespace || set.ordinal_of(output.pod.as_str()).is_none()
         });
     }
+    Box::pin(locate_files(
+        cluster, request, snapshot, unselected, &criteria,
+    ))
+    .await;
     snapshot.sort();
 }
 

@@ -15,6 +15,7 @@ mod poolers;
 mod probes;
 mod recipients;
 mod shared_passwords;
+mod sharers;
 mod surveys;
 mod unused;
 

@@ -35,6 +35,7 @@ pub(crate) mod replication;
 mod restart;
 pub(crate) mod script;
 pub(crate) mod sections;
+pub(crate) mod server_files;
 pub(crate) mod shortage;
 pub(crate) mod survey;
 mod transfer;

@@ -22,6 +22,13 @@ impl Volume {
             && self.node_terms == other.node_terms
     }
 
+    /// Whether its location says where its files are. The drivers for file servers mount what the
+    /// attributes of a PV name, and the handle of a hand-written one need not repeat that.
+    pub fn has_exact_location(&self) -> bool {
+        let is_free_form = self.is_static && self.location.contains('#');
+        !self.location.is_empty() && !is_free_form
+    }
+
     /// Objects to a deletion that erases its files, if one of the `kept` PVs has them too.
     pub fn check_erasable<'v>(
         &self,

@@ -78,6 +78,9 @@ struct VolumeSource {
 struct ClaimSource {
     #[prost(string, tag = "1")]
     claim_name: String,
+    #[prost(bool, tag = "2")]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    read_only: bool,
 }
 
 #[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
@@ -340,7 +343,8 @@ impl Object for Pod {
 impl From<Pod> for model::Pod {
     fn from(raw: Pod) -> Self {
         let metadata = raw.metadata.unwrap_or_default();
-        let spec = raw.spec.unwrap_or_default();
+        let mut spec = raw.spec.unwrap_or_default();
+        spec.mark_read_only_claims();
         let status = raw.status.unwrap_or_default();
         let read = |list: Vec<ContainerStatus>, init| {
             list.into_iter()
@@ -380,6 +384,23 @@ impl From<Pod> for model::Pod {
 }
 
 impl PodSpec {
+    /// A volume with `persistentVolumeClaim.readOnly` makes all its mounts read-only.
+    fn mark_read_only_claims(&mut self) {
+        for volume in &self.volumes {
+            let source = volume.source.as_ref();
+            let claim = source.and_then(|source| source.persistent_volume_claim.as_ref());
+            if claim.is_some_and(|claim| claim.read_only) {
+                let mounts = self
+                    .containers
+                    .iter_mut()
+                    .flat_map(|one| &mut one.volume_mounts);
+                for mount in mounts.filter(|mount| mount.name == volume.name) {
+                    mount.read_only = true;
+                }
+            }
+        }
+    }
+
     /// Its PVCs, each with the name of its volume.
     pub(super) fn claims(&self) -> Vec<(String, model::ClaimName)> {
         self.volumes.iter().cloned().filter_map(claim_of).collect()

@@ -256,15 +256,19 @@ struct Nfs {
     path: String,
 }
 
-/// The part of a CSI handle that locates the files. csi-driver-nfs writes
-/// `server#share#directory#PV#policy`: the name of the PV makes the handle unique, also if the
-/// directory is not.
-/// <https://github.com/kubernetes-csi/csi-driver-nfs/blob/master/docs/driver-parameters.md>
+/// The part of a CSI handle that locates the files. These drivers add the name of the PV, which
+/// makes the handle unique, also if the directory is not.
 fn directory_in(csi: &Csi) -> String {
-    if csi.driver != "nfs.csi.k8s.io" {
-        return csi.volume_handle.clone();
-    }
-    let fields: Vec<&str> = csi.volume_handle.split('#').take(3).collect();
+    let fields = match csi.driver.as_str() {
+        // `server#share#directory#PV#policy`
+        // https://github.com/kubernetes-csi/csi-driver-nfs/blob/master/docs/driver-parameters.md
+        "nfs.csi.k8s.io" => 3,
+        // `server/share#directory#PV#policy`
+        // https://github.com/kubernetes-csi/csi-driver-smb/blob/master/docs/driver-parameters.md
+        "smb.csi.k8s.io" => 2,
+        _ => return csi.volume_handle.clone(),
+    };
+    let fields: Vec<&str> = csi.volume_handle.split('#').take(fields).collect();
     fields.join("#")
 }
 

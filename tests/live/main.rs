@@ -84,6 +84,7 @@ mod rethinkdb;
 mod rollout;
 mod scale_down;
 mod sequences;
+mod shared_files;
 mod soak;
 mod soak_data;
 mod stopped_volumes;

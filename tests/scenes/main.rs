@@ -148,6 +148,7 @@ mod second_person;
 mod security;
 mod sentinel;
 mod sequences;
+mod shared_files;
 mod slow_members;
 mod status;
 mod stops;

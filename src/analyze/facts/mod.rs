@@ -23,6 +23,7 @@ pub(super) mod rows;
 pub(crate) mod safety;
 pub mod scheduling;
 pub(super) mod separation;
+pub(super) mod shared_files;
 pub(super) mod state;
 pub mod surroundings;
 pub(super) mod unchecked;

@@ -6,9 +6,9 @@
 
 mod advice;
 
-use super::facts::Facts;
 use super::facts::context::{DatabaseContext, SetContext};
 use super::facts::leadership::ReplicationState;
+use super::facts::{Facts, shared_files};
 use super::{Criteria, names};
 use crate::model::{Code, Finding, Severity, Subject, Topology};
 use database::{
@@ -56,7 +56,11 @@ pub(super) fn find<'a>(
     claims::find(context, &mut findings);
     volumes::find(context, &mut findings);
     volumes::find_single_zone(database, &mut findings);
-    locations::find(database, context, &mut findings);
+    let sharings = shared_files::of(context, engine, topology);
+    locations::find(database, context, &sharings, &mut findings);
+    findings.extend(storage::shared_files::find(
+        context, engine, topology, &sharings,
+    ));
     storage::unpinned::find(context, &mut findings);
     attachments::find(context, &mut findings);
     nodes::find(context, &mut findings);

@@ -1,23 +1,31 @@
 //! Findings about PVs that share their directory or disk, or would share it with a new PVC.
 
 use crate::analyze::facts::context::{ClaimContext, DatabaseContext, SetContext};
+use crate::analyze::facts::shared_files::{Overlap, Sharing};
 use crate::model::{Code, Finding, Severity, Volume};
 
 pub(crate) fn find(
     database: &DatabaseContext<'_>,
     context: &SetContext<'_>,
+    sharings: &[Sharing<'_>],
     findings: &mut Vec<Finding>,
 ) {
     for ordinal in &context.ordinals {
         for (_, name) in context.workload.claims_of(&ordinal.name) {
             if let Some(pvc) = ordinal.claims.iter().find(|pvc| pvc.name.0 == name) {
-                findings.extend(check_shared(context, pvc).or_else(|| check_name(database, pvc)));
+                findings.extend(
+                    check_shared(context, pvc, sharings).or_else(|| check_name(database, pvc)),
+                );
             }
         }
     }
 }
 
-fn check_shared(context: &SetContext<'_>, pvc: &ClaimContext<'_>) -> Option<Finding> {
+fn check_shared(
+    context: &SetContext<'_>,
+    pvc: &ClaimContext<'_>,
+    sharings: &[Sharing<'_>],
+) -> Option<Finding> {
     let volume = pvc.volume?;
     // A reinstallation that finds its directory again leaves such a PV behind.
     let is_inert = |other: &Volume| other.phase == "Released" && other.reclaim_policy == "Retain";
@@ -26,8 +34,17 @@ fn check_shared(context: &SetContext<'_>, pvc: &ClaimContext<'_>) -> Option<Find
         .iter()
         .find(|other| volume.shares_location_with(other) && !is_inert(other))?;
 
+    let is_of_both =
+        |one: &&Sharing<'_>| one.own.volume == Some(volume) && one.other.volume == Some(other);
+    let mut overlaps = sharings.iter().filter(is_of_both).peekable();
+    let are_apart = overlaps.peek().is_some() && overlaps.all(|one| one.overlap == Overlap::Apart);
+    let why = if are_apart {
+        "their pods write different files, but deleting either PVC may erase both"
+    } else {
+        "two servers corrupt each other's files, and deleting either PVC may erase both"
+    };
     // A hand-written PV may be meant for that, for example to read backups.
-    let severity = if volume.is_static || other.is_static {
+    let severity = if volume.is_static || other.is_static || are_apart {
         Severity::Warning
     } else {
         Severity::Critical
@@ -37,7 +54,7 @@ fn check_shared(context: &SetContext<'_>, pvc: &ClaimContext<'_>) -> Option<Find
         Finding::new(severity, Code::VolumeLocationShared, volume, predicate)
             .qualifier(&pvc.name)
             .evidence(&volume.location)
-            .why("two servers corrupt each other's files, and deleting either PVC may erase both"),
+            .why(why),
     )
 }
 

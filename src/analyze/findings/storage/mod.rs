@@ -10,6 +10,7 @@ pub(crate) mod policies;
 pub(crate) mod reload;
 mod renamed;
 pub(crate) mod saved;
+pub(crate) mod shared_files;
 pub(crate) mod unpinned;
 pub(crate) mod usage;
 pub(crate) mod volumes;
