@@ -61,7 +61,7 @@ pub use operation::Lookup;
 pub(crate) use operation::Operations;
 pub use promotion::{
     AcceptedLoss, DataLoss, FailedPrimary, FailoverManager, HelperTask, MemberServer, OldPrimary,
-    Promoter, PromotionRequest, Redirect, RepairRequest, SwitchoverPath,
+    PrivilegedAccounts, Promoter, PromotionRequest, Redirect, RepairRequest, SwitchoverPath,
 };
 pub use promotion_methods::{
     ElectionDetails, ExchangeDetails, FailoverByExchangeDetails, FailoverDetails, PlanPromotion,

@@ -36,7 +36,10 @@ pub struct Promoter {
     /// Returns why the servers of an installation cannot take other roles, so that a promotion must
     /// exchange volumes.
     pub why_primary_stays: fn(&ProbeAnswers<'_>, &Workload, &PodName) -> Option<Objection>,
-    /// Returns the evidence that clients of a primary could write to a read-only replica too.
+    /// Returns the accounts of a running primary with which other pods could write to a read-only
+    /// replica too.
+    pub privileged_accounts: fn(&ProbeAnswers<'_>, &PodName) -> Option<PrivilegedAccounts>,
+    /// Returns the evidence that the application uses such an account.
     pub privileged_clients: fn(&ProbeAnswers<'_>, &PodName) -> Option<String>,
     /// Whether volumes that an exchange has left fenced can rejoin. Otherwise their member is
     /// rebuilt.
@@ -45,6 +48,14 @@ pub struct Promoter {
     /// manual switchover.
     pub saved_as_primary:
         fn(&ProbeAnswers<'_>, &Workload, &PodName, &ContainerName) -> Option<String>,
+}
+
+/// Accounts whose writes a replica accepts.
+pub struct PrivilegedAccounts {
+    /// A list for a sentence.
+    pub names: String,
+    /// The privileges that allow those writes.
+    pub privileges: &'static str,
 }
 
 /// The part of an engine that can decide by itself who accepts writes: Patroni, Sentinel, Group
@@ -93,6 +104,7 @@ impl Promoter {
             manager: FailoverManager::NONE,
             unsaved_role: |_, _, _, _| None,
             why_primary_stays: |_, _, _| None,
+            privileged_accounts: |_, _| None,
             privileged_clients: |_, _| None,
             rejoins_after_exchange: true,
             saved_as_primary: |_, _, _, _| None,

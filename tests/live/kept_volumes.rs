@@ -3,6 +3,7 @@
 use serde_json::json;
 
 use crate::exchange::{by_ordinal, install, redis, volume_of};
+use crate::mysql::mariadb_with_remote_root;
 use crate::support::{
     Database, MARIADB, Namespace, REDIS, edited, eventually, proves, volume_state, workload,
 };
@@ -101,7 +102,7 @@ fn an_only_redis_gets_a_replica_that_has_no_dns_name() {
 #[test]
 fn mariadb_keeps_its_tables_and_the_name_of_its_primary_for_root() {
     let namespace = Namespace::new("maria-root");
-    namespace.start(&workload("mariadb"), "maria", 3);
+    namespace.start(&mariadb_with_remote_root(), "maria", 3);
     let import = "SET sql_log_bin = 0; CREATE DATABASE imported; CREATE TABLE imported.t (n int)";
     sql(&namespace, "maria-0", import);
     let refused = eventually("a refusal", || {
@@ -113,7 +114,7 @@ fn mariadb_keeps_its_tables_and_the_name_of_its_primary_for_root() {
     namespace.job(&namespace.printed(&refused, "rebuild").expect("a fix"));
 
     namespace.job("promote maria --to 1");
-    namespace.apply(&workload("mariadb"));
+    namespace.apply(&mariadb_with_remote_root());
     let through_service = [
         "env",
         "MYSQL_PWD=not-a-secret",

@@ -9,6 +9,7 @@ mod host_paths;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+use crate::mysql::mariadb_with_remote_root;
 use crate::support::{
     CommandResult, Namespace, Node, edited, eventually, load_image, plain_set, proves, run,
     workload,
@@ -340,7 +341,7 @@ macro_rules! mysql {
 }
 
 const MARIADB: Workload = Workload {
-    manifest: || workload("mariadb"),
+    manifest: mariadb_with_remote_root,
     set: "maria",
     members: 3,
     setup: mysql!(

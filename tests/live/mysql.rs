@@ -7,8 +7,8 @@ use crate::mysql_semi_sync;
 use crate::rebuild::rebuild;
 use crate::restart::restart;
 use crate::support::{
-    BackgroundLoops, CommandResult, DETACHED, Dialect, Namespace, Oracle, codes, finding, in_turns,
-    proves, row, rows, short, workload,
+    BackgroundLoops, CommandResult, DETACHED, Dialect, Namespace, Oracle, codes, edited, finding,
+    in_turns, proves, row, rows, short, workload,
 };
 
 /// The differences between MySQL and MariaDB.
@@ -142,6 +142,12 @@ impl Family {
         );
         self.sql(namespace, &self.pod(0), &statements);
     }
+}
+
+/// MariaDB as the common images set it up: root can write to a replica from any pod.
+pub(crate) fn mariadb_with_remote_root() -> String {
+    let revoke = "REVOKE READ_ONLY ADMIN ON *.* FROM root@'%';";
+    edited(&workload("mariadb"), &[(revoke, "")])
 }
 
 pub(crate) fn follows(row: &Value) -> bool {

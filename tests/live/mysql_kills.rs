@@ -1,6 +1,7 @@
 //! The plugin dies in the pause of a switchover, with its clients open, while root writes through
 //! the Service. `read_only` of MariaDB does not stop that user.
 
+use crate::mysql::mariadb_with_remote_root;
 use crate::support::{Database, Engine, MARIADB, MYSQL, eventually, proves};
 
 const ROOT: &str = "MYSQL_PWD=not-a-secret mysql -u root -BN -D shop";
@@ -8,6 +9,12 @@ const ROOT: &str = "MYSQL_PWD=not-a-secret mysql -u root -BN -D shop";
 /// Runs a script in a pod that has only one container.
 fn output(db: &Database, pod: &str, script: &str) -> String {
     db.namespace.exec(pod, &["bash", "-c", script]).ok()
+}
+
+fn start_mariadb(test: &str) -> Database {
+    Database::install(MARIADB, test, |namespace| {
+        namespace.apply(&mariadb_with_remote_root());
+    })
 }
 
 /// Starts a client that keeps its connection, and opens another one after an error.
@@ -44,9 +51,8 @@ fn no_client_is_left(db: &Database) {
 }
 
 /// `first` is the step that begins the pause, and `last` the one before the promotion.
-fn survives_kills(engine: Engine, flags: &str, [first, last]: [&str; 2]) {
-    let db = Database::start(engine, "kills");
-    start_writer(&db, engine.set);
+fn survives_kills(db: &Database, engine: Engine, flags: &str, [first, last]: [&str; 2]) {
+    start_writer(db, engine.set);
     let mut primary = db.pod(0);
     for (step, way_out) in [
         (first, "undo SET"),
@@ -55,35 +61,41 @@ fn survives_kills(engine: Engine, flags: &str, [first, last]: [&str; 2]) {
     ] {
         let to = u32::from(primary == db.pod(0));
         db.kill_at(&format!("promote SET --to {to}{flags}"), step);
-        no_client_is_left(&db);
+        no_client_is_left(db);
         db.run(way_out);
         primary = db.assert_healthy(&format!("killed at \"{step}\", then {way_out}"));
 
-        let before = count_writes(&db);
-        eventually("another write of root", || match count_writes(&db) {
+        let before = count_writes(db);
+        eventually("another write of root", || match count_writes(db) {
             count if count > before => Ok(()),
             count => Err(format!("still {count}")),
         });
-        assert_eq!(lost_on(&db, &primary, engine.set), "", "{step}");
+        assert_eq!(lost_on(db, &primary, engine.set), "", "{step}");
     }
-    proves(format!("all {} writes of root exist", count_writes(&db)));
+    proves(format!("all {} writes of root exist", count_writes(db)));
 }
 
 #[test]
 fn mysql_keeps_the_writes_of_root() {
-    survives_kills(MYSQL, "", ["point service", "replicate from"]);
+    let db = Database::start(MYSQL, "kills");
+    survives_kills(&db, MYSQL, "", ["point service", "replicate from"]);
 }
 
 #[test]
 fn mariadb_keeps_the_writes_of_root() {
-    // Otherwise a client with privileges makes it exchange the volumes.
+    // Otherwise the account of root makes it exchange the volumes.
     let steps = ["read-only", "check that writes"];
-    survives_kills(MARIADB, " --allow split-brain", steps);
+    survives_kills(
+        &start_mariadb("kills"),
+        MARIADB,
+        " --allow split-brain",
+        steps,
+    );
 }
 
 #[test]
 fn a_client_that_bypasses_the_fence_of_mariadb_stops_the_switchover() {
-    let db = Database::start(MARIADB, "bypass");
+    let db = start_mariadb("bypass");
     let write = "START TRANSACTION READ WRITE; INSERT INTO written VALUES (${EPOCHREALTIME/./}); \
                  COMMIT; DO SLEEP(0.01);";
     let session = format!("for _ in {{1..50}}; do echo \"{write}\"; done | {ROOT} -h maria-rw");

@@ -1,5 +1,6 @@
 //! The oracle finds exactly the differences that are planted in a database.
 
+use crate::mysql::mariadb_with_remote_root;
 use crate::support::{
     Dialect, Job, Namespace, Oracle, TWO_MEMBERS, Topic, edited, proves, with_archive, workload,
 };
@@ -86,7 +87,7 @@ fn differences_of_postgresql_and_of_objects_are_found() {
 
 #[test]
 fn a_rounded_float_and_an_event_on_the_wrong_member_are_found() {
-    let namespace = start("maria", &workload("mariadb"));
+    let namespace = start("maria", &mariadb_with_remote_root());
     let oracle = Oracle::begin(&namespace, Dialect::MYSQL, "maria-rw");
     oracle.query(
         "maria-0",

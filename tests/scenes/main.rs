@@ -104,6 +104,7 @@ mod kafka;
 mod kept_volumes;
 mod labels;
 mod manifest_files;
+mod mariadb_accounts;
 mod migrate;
 mod migrate_interference;
 mod migrate_other_users;

@@ -7,6 +7,7 @@ mod clients;
 mod cures;
 mod image;
 mod kept_volumes;
+mod mariadb_accounts;
 mod mongodb;
 mod mysql;
 mod mysql_configuration;

@@ -83,6 +83,7 @@ pub(super) const MYSQL: Engine = Engine {
         measure_data_loss: promotion::measure_data_loss,
         repair: promotion::repair,
         why_primary_stays: promotion::why_primary_stays,
+        privileged_accounts: promotion::privileged_accounts,
         privileged_clients: promotion::privileged_clients,
         // A position belongs to one binary log, and MariaDB uses the GTIDs of lost transactions
         // again: the `server_id` stays with the pod.

@@ -31,15 +31,13 @@ session_settings="SET SESSION max_execution_time = ${probe_seconds:-4}000, lock_
 case $server_info in
 *MariaDB*)
   replication='SHOW ALL SLAVES STATUS' replicas='SHOW SLAVE HOSTS' group=
-  options="SELECT 'home' AS Variable_name, '$(server_home)' AS Value UNION ALL SELECT 'privileged_users', GROUP_CONCAT(DISTINCT p.USER SEPARATOR ', ')
-    FROM information_schema.processlist AS p JOIN information_schema.user_privileges AS u ON INSTR(u.GRANTEE, CONCAT('''', p.USER, '''@')) = 1
-    WHERE u.PRIVILEGE_TYPE IN ('SUPER', 'READ_ONLY ADMIN') AND p.HOST <> 'localhost' AND p.COMMAND IN ('Sleep', 'Query', 'Execute')
-    AND p.ID <> CONNECTION_ID()
-    UNION ALL SELECT 'ordinary_writers', COUNT(*) FROM (SELECT GRANTEE, PRIVILEGE_TYPE FROM information_schema.user_privileges
-      UNION SELECT GRANTEE, PRIVILEGE_TYPE FROM information_schema.schema_privileges
-      UNION SELECT GRANTEE, PRIVILEGE_TYPE FROM information_schema.table_privileges) AS grants
-    WHERE PRIVILEGE_TYPE IN ('INSERT', 'EXECUTE') AND GRANTEE NOT LIKE '%PUBLIC%' AND GRANTEE NOT IN
-      (SELECT GRANTEE FROM information_schema.user_privileges WHERE PRIVILEGE_TYPE IN ('SUPER', 'READ_ONLY ADMIN'));"
+  options="SELECT 'home' AS Variable_name, '$(server_home)' AS Value;"
+  # All members of a Galera cluster accept writes.
+  case $server_info in *"wsrep_on${tab}ON"*) ;; *)
+    query_privileged "$server_info"
+    options="$find_privileged
+${options%;} UNION ALL $privileged;" ;;
+  esac
   session_settings="SET SESSION max_statement_time = ${probe_seconds:-4}, lock_wait_timeout = 1;" ;;
 5.* | 8.0.[0-9][!0-9]* | 8.0.1[0-9]* | 8.0.2[01]*) replication='SHOW SLAVE STATUS' replicas='SHOW SLAVE HOSTS' ;;
 *) replication='SHOW REPLICA STATUS' replicas='SHOW REPLICAS' ;;

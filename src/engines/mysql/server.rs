@@ -25,6 +25,7 @@ const SCRIPT: &str = concat!(
     include_str!("../env_or_file.sh"),
     include_str!("client.sh"),
     include_str!("../older_directory.sh"),
+    include_str!("privileged.sh"),
     include_str!("probe.sh")
 );
 
@@ -70,6 +71,9 @@ pub(super) struct Server {
     pub(super) binlog_filters: Vec<String>,
     /// Its scheduled events, without those that a user has disabled on this server.
     pub(super) events: Vec<Event>,
+    /// The accounts to which `read_only` does not apply, and which can log in from another host;
+    /// MariaDB only.
+    pub(super) privileged_accounts: Option<String>,
     /// The connected users to whom `read_only` does not apply; MariaDB only.
     pub(super) privileged_users: Option<String>,
     /// Whether `read_only` applies to no account that may insert rows; MariaDB only.
@@ -211,6 +215,7 @@ impl Server {
                 .iter()
                 .filter_map(event)
                 .collect(),
+            privileged_accounts: option("privileged_accounts").map(|all| identifiers(&all)),
             privileged_users: option("privileged_users").map(|users| identifiers(&users)),
             has_only_privileged_writers: cell(&options, &["ordinary_writers"]) == Some("0"),
             not_cloned: cell(&copy, &["not_cloned"]).map(identifiers),

@@ -3,7 +3,9 @@
 
 use super::clients::{check_route, governing};
 use super::members::is_first_ordinal;
+use super::volume_pairs::are_exchangeable;
 use super::{pooler, role_reset};
+use crate::engine_api::PrivilegedAccounts;
 use crate::model::{Objection, Overrides, PodName, Rule};
 use crate::planner::Situation;
 use crate::planner::situation::pod_or_template;
@@ -64,12 +66,57 @@ pub(crate) fn check_other_primary(
             situation.with_answers(|answers| (promoter.why_primary_stays)(answers, set, primary)),
         );
     }
-    reasons.extend(check_manifest_is_harmless(situation, primary));
+    reasons.extend(
+        check_privileged_accounts(situation, primary, successor)
+            .or_else(|| check_manifest_is_harmless(situation, primary)),
+    );
     reasons
 }
 
+/// Refuses to make a running primary a replica that would accept the writes of privileged accounts.
+/// A job may use the name of its pod and connect only once a night, so no session is evidence. It
+/// applies only if an exchange can keep that name with the primary.
+pub(crate) fn check_privileged_accounts(
+    situation: &Situation<'_>,
+    primary: &PodName,
+    successor: Option<&PodName>,
+) -> Option<Objection> {
+    // Manifests and jobs name the first member, so the role may always return there.
+    let returns = !is_first_ordinal(situation, primary)
+        && successor.is_none_or(|pod| is_first_ordinal(situation, pod));
+    if returns || !situation.topology.has_manual_roles() || situation.other_manager().is_some() {
+        return None;
+    }
+    let find = situation.engine.promoter.as_ref()?.privileged_accounts;
+    let PrivilegedAccounts { names, privileges } =
+        situation.with_answers(|answers| find(answers, primary))?;
+
+    // A replica that is still to be added gets volumes like those of the primary.
+    let is_candidate = |pod: &&PodName| match successor {
+        Some(successor) => *pod == successor,
+        None => *pod != primary || situation.is_alone(),
+    };
+    let members = situation.rows().filter(|row| row.wanted);
+    let mut candidates = members.map(|row| &row.pod).filter(is_candidate);
+    if !candidates.any(|candidate| are_exchangeable(situation, primary, candidate)) {
+        return None;
+    }
+
+    let reason = format!(
+        "other pods can log in as {names}, whose writes read_only would not stop on {primary} as a \
+         replica (without {privileges} there, a switchover is faster)"
+    );
+    let objection = Rule::FormerPrimary
+        .permanent(reason)
+        .requirement("no client may write to the former primary");
+    Some(objection.fix(format!(
+        "revoke {privileges} from every account that can log in from another host"
+    )))
+}
+
 /// The manifest of a Service names the first member, and may be applied again at any time. That
-/// must stop writes, and not send them to a replica.
+/// must stop writes, and not send them to a replica. This weaker rule remains for a failover, and
+/// where no exchange is possible.
 fn check_manifest_is_harmless(situation: &Situation<'_>, primary: &PodName) -> Option<Objection> {
     if !is_first_ordinal(situation, primary) {
         return None;

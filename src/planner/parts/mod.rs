@@ -27,3 +27,4 @@ pub(super) mod rejoined;
 pub(super) mod role_reset;
 pub(super) mod stop;
 pub(super) mod verified;
+pub(super) mod volume_pairs;

@@ -38,6 +38,11 @@ data:
     mysql -u root <<SQL
     CREATE USER replicator@'%' IDENTIFIED BY '$REPLICATION_PASSWORD';
     GRANT REPLICATION SLAVE ON *.* TO replicator@'%';
+    -- With this privilege, other pods could write to a replica, and every switchover would exchange volumes.
+    REVOKE READ_ONLY ADMIN ON *.* FROM root@'%';
+    -- The image has another root account, for the machine that has built it.
+    DELETE FROM mysql.global_priv WHERE User = 'root' AND Host NOT IN ('%', 'localhost', '127.0.0.1', '::1');
+    FLUSH PRIVILEGES;
     SQL
     source=
     for attempt in $(seq 60); do

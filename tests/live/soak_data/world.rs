@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 
 use crate::exchange;
 use crate::kept_volumes::mariadb_chart;
+use crate::mysql::mariadb_with_remote_root;
 use crate::soak::choose;
 use crate::support::{edited, plain_set, workload};
 
@@ -105,6 +106,7 @@ impl World {
         match (self.server, self.has_fixed_roles) {
             (Server::Postgres, false) => workload("postgres"),
             (Server::Postgres, true) => exchange::postgres("local-path"),
+            (Server::Mariadb, false) if self.writes_as_root => mariadb_with_remote_root(),
             (Server::Mariadb, false) => workload("mariadb"),
             (Server::Mariadb, true) => mariadb_chart(),
             (Server::Mysql, false) => workload("mysql"),

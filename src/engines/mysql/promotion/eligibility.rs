@@ -274,16 +274,16 @@ pub(super) fn notes(switchover: &Switchover<'_>) -> Vec<Text> {
     let from = &switchover.from.pod.name;
     let mut notes = Vec::new();
     if switchover.primary.is_mariadb() {
-        let connected = switchover
+        let remote = switchover
             .primary
-            .privileged_users
+            .privileged_accounts
             .as_ref()
-            .map(|users| format!(" (connected now: {users})"));
+            .map(|accounts| format!(" ({accounts})"));
         notes.push(text!(
             "read_only does not apply to privileged users{}, so new transactions on {from} are \
              read-only during the switchover; afterwards these users must connect through a \
              Service, or they write to a replica",
-            connected.unwrap_or_default()
+            remote.unwrap_or_default()
         ));
         if !switchover.primary.can_persist_read_only() {
             notes.push(

@@ -28,6 +28,7 @@ mod eligibility;
 mod events;
 mod exchange;
 mod failover;
+mod privileged;
 mod repair;
 mod semi_sync_settings;
 pub(super) mod steps;
@@ -48,6 +49,7 @@ use crate::plan::{Step, Summary};
 pub(super) use check::PromotionCheck;
 pub(super) use exchange::why_primary_stays;
 pub(super) use failover::measure_data_loss;
+pub(super) use privileged::{privileged_accounts, privileged_clients};
 pub(super) use repair::repair;
 
 /// Whether Group Replication elects the primary.
@@ -62,23 +64,6 @@ pub(super) fn required_replicas(answers: &ProbeAnswers<'_>, member: &PodName) ->
     let probed_pods = Server::read_pods(answers);
     let server = probed_pods.answer_of(member.as_str()).ok()?;
     semi_sync::is_source_active(server)?.then(|| semi_sync::required_acks(server))
-}
-
-/// `read_only` of MariaDB does not apply to privileged users.
-pub(super) fn privileged_clients(answers: &ProbeAnswers<'_>, primary: &PodName) -> Option<String> {
-    let probed_pods = Server::read_pods(answers);
-    let own = probed_pods.answer_of(primary.as_str()).ok();
-    // The replicas have the accounts of a primary that has failed.
-    let of_replica = || {
-        let mut pods = answers.pods.iter();
-        pods.find_map(|pod| probed_pods.answer_of(&pod.meta.name).ok())
-    };
-    // This evidence comes first, because it does not depend on the moment.
-    if own.or_else(of_replica)?.has_only_privileged_writers {
-        return Some("only privileged accounts may write".to_owned());
-    }
-    let users = own?.privileged_users.as_ref()?;
-    Some(format!("privileged users are connected ({users})"))
 }
 
 type Switchover<'a> = replication::Switchover<'a, Server>;

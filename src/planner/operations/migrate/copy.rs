@@ -654,9 +654,13 @@ fn temporary_replica_note(
     let mut services = route.value().into_iter().flat_map(|route| &route.exclusive);
     let keeps_route = services.any(|service| gitops::check_helm(service).is_some());
     let is_exchange = keeps_route
-        || check_other_primary(situation, pod, None)
-            .iter()
-            .any(|why| !gets_route || matches!(why.rule, Rule::RoleKept | Rule::RoleUndeclared));
+        || check_other_primary(situation, pod, None).iter().any(|why| {
+            !gets_route
+                || matches!(
+                    why.rule,
+                    Rule::RoleKept | Rule::RoleUndeclared | Rule::FormerPrimary
+                )
+        });
     let promote = situation.command("promote", "");
     let moves = if !is_exchange {
         let migrate = kubectl("stateful migrate {} -n {}", &[pod, situation.namespace()]);

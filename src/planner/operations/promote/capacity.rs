@@ -1,9 +1,9 @@
 //! The size, the free space and the class of the volume that a primary gets in an exchange.
 
-use super::volumes::{MemberVolume, Pair};
 use crate::model::{Claim, Objection, PodName, Rule, VolumeUsage};
 use crate::phrase::{CommandLine, Text, bytes, kubectl, quantity, text};
 use crate::planner::Situation;
+use crate::planner::parts::volume_pairs::{MemberVolume, Pair};
 
 /// A volume with less free space is almost full, as in `status`.
 const MIN_FREE_PERCENT: u64 = 15;

@@ -13,6 +13,7 @@ use crate::planner::parts::clients::{ClientRouting, sessions_note};
 use crate::planner::parts::configuration::{Settings, check_comparable};
 use crate::planner::parts::consumers::{self, NextLog};
 use crate::planner::parts::draft::Draft;
+use crate::planner::parts::fixed_primary::check_privileged_accounts;
 use crate::planner::parts::members::member_server;
 use crate::planner::parts::pooler::PoolerPause;
 use crate::planner::parts::role_reset;
@@ -83,6 +84,11 @@ impl<Details> PlanParts<Details> {
         found.extend(role_reset::check_roles_last(
             situation,
             [&self.from, &self.to],
+        ));
+        found.extend(check_privileged_accounts(
+            situation,
+            &self.from,
+            Some(&self.to),
         ));
         found
     }

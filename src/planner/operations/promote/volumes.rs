@@ -1,18 +1,16 @@
-//! The volumes that two members exchange: which belong together, and whether each member can start
-//! with those of the other.
-
-use std::path::Path;
+//! The volumes that two members exchange: whether each member can start with those of the other,
+//! and the steps that rebind them.
 
 use super::{Promote, capacity};
 use crate::analyze::facts::scheduling::conflicts;
-use crate::model::{
-    Claim, Node, NodeName, Objection, PodName, RELOCATION_TAINT, Rule, Volume, Workload,
-};
+use crate::model::{Node, NodeName, Objection, PodName, RELOCATION_TAINT, Rule, Volume};
 use crate::phrase::{Text, kubectl, list, quantity, text};
 use crate::plan::{DownMember, Effect, ObjectRef, Rebinding, ReboundClaim, Step, Undo};
 use crate::planner::Situation;
-use crate::planner::parts::access;
 use crate::planner::parts::fence::REQUEST_TIMEOUT;
+use crate::planner::parts::volume_pairs::{
+    MemberVolume, Pair, claims_with_named_directories, pair_volumes,
+};
 
 /// The volumes that two members exchange, and why.
 pub(in crate::planner) struct VolumeExchange<'a> {
@@ -24,22 +22,6 @@ pub(in crate::planner) struct VolumeExchange<'a> {
     pub(super) delay: Option<String>,
 }
 
-/// Two volumes that their servers mount at the same place.
-pub(super) struct Pair<'a> {
-    pub(super) of_primary: MemberVolume<'a>,
-    pub(super) of_candidate: MemberVolume<'a>,
-}
-
-#[derive(Clone, Copy)]
-pub(super) struct MemberVolume<'a> {
-    /// The name of the volume in the pod.
-    pub(super) name: &'a str,
-    pub(super) claim: &'a Claim,
-    pub(super) volume: &'a Volume,
-    /// Whether the PVC is from no volumeClaimTemplate, and so has a manifest of its own.
-    is_plain: bool,
-}
-
 impl MemberVolume<'_> {
     /// Describes this PVC with the PV of the `other` member.
     fn replaced_by(self, other: Self) -> ReboundClaim {
@@ -49,21 +31,6 @@ impl MemberVolume<'_> {
             to: ObjectRef::of(&other.volume.meta),
             data_since: other.claim.meta.created,
         }
-    }
-
-    /// Why this PVC cannot be deleted, and created again with the PV of the `other` member.
-    fn check_replaceable_by(self, other: Self) -> Vec<Objection> {
-        let name = &self.claim.meta.name;
-        let mut found = Vec::new();
-        for mode in &self.claim.access_modes {
-            if !other.volume.access_modes.contains(mode) {
-                found.push(Rule::Target.permanent(format!(
-                    "pv/{} lacks the access mode {mode} of pvc/{name}",
-                    other.volume.meta.name
-                )));
-            }
-        }
-        found
     }
 
     /// The fields in which a plain PVC may differ from its manifest, once it has the `other` PV.
@@ -163,7 +130,7 @@ impl<'a> VolumeExchange<'a> {
             ));
             found.extend(capacity::check_free_space(situation, &self.candidate, pair));
         }
-        let named = self.claims_with_named_directories();
+        let named = claims_with_named_directories(&self.pairs);
         if !named.is_empty() {
             found.push(Rule::NamedDirectory.permanent(format!(
                 "the provisioner names directories after {}, and an exchange swaps them",
@@ -175,11 +142,11 @@ impl<'a> VolumeExchange<'a> {
 
     /// Why the primary cannot start with the volumes of the candidate.
     fn obstacles(&self, situation: &Situation<'_>) -> Vec<Objection> {
-        let mut found = Vec::new();
-        for pair in &self.pairs {
-            found.extend(pair.of_primary.check_replaceable_by(pair.of_candidate));
-            found.extend(pair.of_candidate.check_replaceable_by(pair.of_primary));
-        }
+        let mut found: Vec<_> = self
+            .pairs
+            .iter()
+            .flat_map(Pair::check_access_modes)
+            .collect();
         found.extend(self.check_node_for_primary(situation));
         found
             .into_iter()
@@ -206,16 +173,6 @@ impl<'a> VolumeExchange<'a> {
         )))
     }
 
-    /// The PVCs that would leave a directory with their name to the other member.
-    fn claims_with_named_directories(&self) -> Vec<String> {
-        self.pairs
-            .iter()
-            .flat_map(|pair| [pair.of_primary, pair.of_candidate])
-            .filter(|side| side.volume.is_named_after(&side.claim.meta.name))
-            .map(|side| format!("pvc/{}", side.claim.meta.name))
-            .collect()
-    }
-
     /// Notes on what is different after the exchange.
     pub(super) fn lasting_notes(&self, situation: &Situation<'_>) -> Vec<Text> {
         let mut notes = Vec::new();
@@ -224,7 +181,7 @@ impl<'a> VolumeExchange<'a> {
             notes.extend(pair.of_primary.manifest_note(pair.of_candidate));
             notes.extend(pair.of_candidate.manifest_note(pair.of_primary));
         }
-        let named = self.claims_with_named_directories();
+        let named = claims_with_named_directories(&self.pairs);
         if !named.is_empty() {
             notes.push(
                 text!(
@@ -375,153 +332,6 @@ pub(super) fn can_rejoin(situation: &Situation<'_>) -> bool {
         .promoter
         .as_ref()
         .is_some_and(|promoter| promoter.rejoins_after_exchange)
-}
-
-/// Pairs the volumes of two members by the place where their servers find them.
-fn pair_volumes<'a>(
-    situation: &Situation<'a>,
-    primary: &PodName,
-    candidate: &PodName,
-) -> Result<Vec<Pair<'a>>, Objection> {
-    if let Some(objection) = access::check_rebinding(situation) {
-        return Err(objection);
-    }
-    for member in [primary, candidate] {
-        if let Some(objection) = check_data_on_own_claims(situation, member) {
-            return Err(objection);
-        }
-    }
-
-    let own_set = situation.set_of(primary.as_str());
-    let other_set = situation.set_of(candidate.as_str());
-    let differ = || {
-        Rule::Claim.permanent(format!(
-            "{primary} and {candidate} keep their data at different places in their volumes"
-        ))
-    };
-    let own_volumes = find_volumes(situation, primary)?;
-    let other_volumes = find_volumes(situation, candidate)?;
-    if own_volumes.len() != other_volumes.len() {
-        return Err(Rule::Claim.permanent(format!(
-            "the number of PVCs differs: {primary} has {}, {candidate} has {}",
-            own_volumes.len(),
-            other_volumes.len()
-        )));
-    }
-
-    let mut pairs: Vec<Pair<'a>> = Vec::new();
-    for own in own_volumes {
-        let places = data_places(situation, own_set, own.name).ok_or_else(differ)?;
-        let matching = other_volumes.iter().filter(|other| {
-            data_places(situation, other_set, other.name).as_ref() == Some(&places)
-        });
-        // Volumes that the server does not mount all match, so their names decide.
-        let other = matching
-            .min_by_key(|other| other.name != own.name)
-            .ok_or_else(differ)?;
-        if pairs
-            .iter()
-            .any(|pair| pair.of_candidate.name == other.name)
-        {
-            return Err(differ());
-        }
-        pairs.push(Pair {
-            of_primary: own,
-            of_candidate: *other,
-        });
-    }
-    Ok(pairs)
-}
-
-fn find_volumes<'a>(
-    situation: &Situation<'a>,
-    member: &PodName,
-) -> Result<Vec<MemberVolume<'a>>, Objection> {
-    let set = situation.set_of(member.as_str());
-    let mut found = Vec::new();
-    for (name, claim_name) in situation.snapshot.own_claims(set, member) {
-        let Some((claim, volume)) = situation.snapshot.volume_of(set, &claim_name) else {
-            return Err(Rule::Claim.permanent(format!("pvc/{claim_name} has no volume")));
-        };
-        if claim.meta.deleting.is_some() {
-            return Err(Rule::Claim.permanent(format!("pvc/{claim_name} is terminating")));
-        }
-        found.push(MemberVolume {
-            name,
-            claim,
-            volume,
-            is_plain: set.has_plain_claim(&claim_name),
-        });
-    }
-    Ok(found)
-}
-
-/// Only the PVCs that belong to one member are exchanged.
-fn check_data_on_own_claims(situation: &Situation<'_>, member: &PodName) -> Option<Objection> {
-    let set = situation.set_of(member.as_str());
-    let server = situation.server_template(member)?;
-    let own_claims = situation.snapshot.own_claims(set, member);
-    let is_own = |volume: &str| own_claims.iter().any(|(own, _)| *own == volume);
-    let mounts_own = server.mounts.iter().any(|(volume, _)| is_own(volume));
-    let has_data = |path: &String| match &server.data_directory {
-        Some(directory) => Path::new(directory).starts_with(path),
-        None => !mounts_own,
-    };
-
-    for (name, claim) in &set.plain_claims {
-        if server
-            .mounts
-            .iter()
-            .any(|(volume, path)| volume == name && !is_own(volume) && has_data(path))
-        {
-            return Some(Rule::Claim.permanent(format!(
-                "the data of {member} is on pvc/{claim}, which is shared, or mounted beside a \
-                 volumeClaimTemplate"
-            )));
-        }
-    }
-    if !mounts_own {
-        return Some(Rule::Claim.permanent(format!("{member} has no PVC")));
-    }
-    None
-}
-
-/// The mount paths and subpaths of a volume in the server's container, and its data directory.
-/// `None` if one of them has a variable, which may be the name of the pod.
-fn data_places<'s>(
-    situation: &Situation<'_>,
-    set: &'s Workload,
-    volume_name: &str,
-) -> Option<Vec<&'s str>> {
-    let name = situation
-        .snapshot
-        .pods_of(&[set])
-        .first()
-        .and_then(|pod| situation.container(pod));
-    let containers = &set.template.containers;
-    let server = containers
-        .iter()
-        .find(|container| Some(&container.name) == name.as_ref())
-        .or(containers.first())?;
-
-    let mut places = Vec::new();
-    for (volume, path) in &server.mounts {
-        if volume == volume_name {
-            places.push(path);
-            places.extend(server.sub_paths.get(path));
-        }
-    }
-    places.extend(&server.data_directory);
-
-    if places.iter().any(|place| place.contains('$')) {
-        return None;
-    }
-    Some(
-        places
-            .into_iter()
-            .map(|place| place.trim_end_matches('/'))
-            .collect(),
-    )
 }
 
 /// The nodes without the taints by which other runs reserve them for a moment.
