@@ -14,6 +14,7 @@ mod permissions;
 mod poolers;
 mod probes;
 mod recipients;
+mod rows;
 mod shared_passwords;
 mod sharers;
 mod surveys;
@@ -53,6 +54,7 @@ pub(crate) use permissions::is_allowed;
 pub use permissions::review_volume_access;
 pub(crate) use probes::SHORT_PROBE_TIMEOUT;
 pub(crate) use recipients::read_recipients;
+pub use rows::{compare_members, compare_rows};
 pub use surveys::survey_members;
 pub use unused::read_claims_in_use;
 

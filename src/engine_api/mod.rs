@@ -33,6 +33,7 @@ pub(crate) mod removal;
 pub(crate) mod repair;
 pub(crate) mod replication;
 mod restart;
+pub(crate) mod rows;
 pub(crate) mod script;
 pub(crate) mod sections;
 pub(crate) mod server_files;
@@ -75,6 +76,7 @@ pub(crate) use removal::RemovalMethod;
 pub use removal::{ProbeAnswers, Removal, RemovalRequest};
 pub use repair::RepairCall;
 pub use restart::{Maintenance, Restart, StopRequest};
+pub use rows::RowCounter;
 pub use shortage::blockers;
 pub use transfer::{LeaderTransfer, Leadership, Transfer, TransferRequest};
 pub use upgrade::Compatibility;
@@ -137,6 +139,8 @@ pub struct Engine {
     pub(crate) precondition_probe: Option<fn(&ContainerName) -> Probe>,
     /// `None` if the state that does not replicate is not compared.
     pub(crate) configurator: Option<configuration::Configurator>,
+    /// Set if a write can skip replication, so that members at one position may differ in rows.
+    pub row_counter: Option<RowCounter>,
     pub restart: Restart,
     pub addition: AdditionMethod,
     pub(crate) removal: RemovalMethod,
@@ -244,6 +248,7 @@ impl Engine {
         conditions: &[],
         precondition_probe: None,
         configurator: None,
+        row_counter: None,
         restart: Restart::PLAIN,
         addition: AdditionMethod::BY_TEMPLATE,
         removal: RemovalMethod::Manual("remove it with the engine's own commands first"),
@@ -339,6 +344,7 @@ impl Engine {
                 source.is_some_and(|host| replicas.iter().any(|pod| pod.is_host(host)));
             if let Some(pod) = pods.iter().find(|pod| pod.meta.name == member.pod.0) {
                 member.configuration = configuration::read(outputs, pod);
+                member.rows = rows::read(outputs, pod);
             }
         }
         for member in topology

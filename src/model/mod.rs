@@ -29,6 +29,7 @@ mod recipient;
 mod related_objects;
 mod repinning;
 mod revision;
+mod rows;
 mod rules;
 mod run;
 mod saved;
@@ -95,6 +96,7 @@ pub use related_objects::{
 };
 pub use repinning::Repinning;
 pub use revision::{ChangedField, LastChange, Revision, TemplateDifference, is_other_program};
+pub use rows::{RowComparison, RowCounts};
 pub use rules::{Allow, Rule};
 pub use run::{Ending, MigratedVolume, RunState, UnfinishedRun, newer_program};
 pub(crate) use saved::SavedCopy;

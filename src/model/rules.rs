@@ -170,7 +170,7 @@ rules! {
     Errant allow Consistency: "no replica may have transactions that the primary does not have";
     Filters allow Consistency: "the new primary and its replicas must have all data";
     Subscribers allow DataLoss: "the consumers of a log must keep their position";
-    MissingTables allow DataLoss: "the new primary must have all databases and tables";
+    MissingTables allow DataLoss: "the new primary must have all databases, tables and rows";
     Unlogged allow DataLoss: "all tables must be replicated";
     Durability allow DataLoss: "the new primary must keep data as well as the old one";
     ArchiveKept allow DataLoss: "the new primary must continue the archive of the old one";

@@ -344,6 +344,9 @@ pub struct Member {
     /// Its state that does not replicate; `None` if that was not queried.
     #[serde(skip)]
     pub configuration: Option<Known<Configuration>>,
+    /// How its rows compare with those of the primary; `None` if they were not compared.
+    #[serde(skip)]
+    pub rows: Option<super::RowComparison>,
     /// Its client sessions.
     pub sessions: Known<Sessions>,
     /// `None` if the engine reports no limit.
@@ -434,6 +437,7 @@ impl Member {
             unshared: None,
             sync: None,
             configuration: None,
+            rows: None,
             sessions: Known::unknown(why),
             connections: None,
             refused_writes: 0,

@@ -425,7 +425,7 @@ fn risk_to_data(rule: Rule) -> Option<&'static str> {
         Rule::DataPlace => "clients LOSE the data that the new template does not use",
         Rule::Restored => "all writes since the copy are LOST",
         Rule::Unlogged => "the rows of all unlogged tables are LOST",
-        Rule::MissingTables => "clients LOSE the tables that the candidate lacks",
+        Rule::MissingTables => "clients LOSE the tables or rows that the candidate lacks",
         Rule::Subscribers => "consumers of the log may MISS changes",
         Rule::Errant => "members may DIFFER by errant transactions",
         Rule::Filters => "writes that replication filters have skipped may be LOST",

@@ -5,8 +5,8 @@ use std::cell::Cell;
 use crate::analyze::group_by_objects;
 use crate::cluster::{Cluster, Scope};
 use crate::collect::{
-    Collected, Keep, Probing, ReadRequest, SHORT_PROBE_TIMEOUT, forget_timeouts, probe_members,
-    read_cluster, read_part, survey_members,
+    Collected, Keep, Probing, ReadRequest, SHORT_PROBE_TIMEOUT, compare_members, forget_timeouts,
+    probe_members, read_cluster, read_part, survey_members,
 };
 use crate::engine_api::Places;
 use crate::failure::{Failure, FailureKind};
@@ -131,6 +131,10 @@ impl<'a> Reader<'a> {
         let mut collected =
             read_cluster(cluster, &request, Keep::Nothing, now, &report_progress).await?;
         probe_members(cluster, &request, &mut collected, &report_progress).await;
+        if request.preconditions {
+            let snapshot = &mut collected.snapshot;
+            Box::pin(compare_members(cluster, &request, snapshot)).await;
+        }
         if self.surveys {
             progress.set("looking at the files of the members");
             Box::pin(survey_members(cluster, &request, &mut collected.snapshot)).await;

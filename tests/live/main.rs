@@ -34,6 +34,7 @@ mod life;
 mod life_of_files;
 mod lost_node;
 mod lost_primary;
+mod mariadb_defaults;
 mod migrate;
 mod migrate_after;
 mod migrate_faults;

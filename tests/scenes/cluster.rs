@@ -272,6 +272,8 @@ pub(crate) struct Cluster {
     pub(crate) removed_logs: u32,
     /// The output of the probe for the preconditions of a plan.
     pub(crate) preconditions: &'static str,
+    /// Whether the scene answers the probe that counts rows. Otherwise no member has a table.
+    pub(crate) has_tables: bool,
     /// If it is set, helper pods run, and log this line.
     pub(crate) helper_log: Option<&'static str>,
     objects: BTreeMap<String, Value>,
@@ -307,6 +309,7 @@ impl Cluster {
             empty_dir_bytes: 0,
             removed_logs: 0,
             preconditions: "login works\nend\n",
+            has_tables: false,
             helper_log: None,
             objects: BTreeMap::new(),
             changes: 0,

@@ -54,6 +54,13 @@ impl Call {
         })
     }
 
+    /// Whether it counts the rows of tables.
+    pub(crate) fn counts_rows(&self) -> bool {
+        self.argv
+            .get(2)
+            .is_some_and(|script| script.contains("count_statements"))
+    }
+
     /// Whether it tests what a client finds.
     pub(crate) fn tests_clients(&self) -> bool {
         self.argv

@@ -112,6 +112,7 @@ mod mongodb;
 mod mysql;
 mod mysql_configuration;
 mod mysql_preconditions;
+mod mysql_rows;
 mod namespace_owner;
 mod nats;
 mod new_volumes;

@@ -441,6 +441,9 @@ impl ServerState {
         if call.tests_preconditions() {
             return prints(self.cluster.preconditions);
         }
+        if call.counts_rows() && !self.cluster.has_tables {
+            return prints("end\n");
+        }
         if let ["du", "-akx", .., mount] = call.args()[..] {
             return prints(format!("{}\t{mount}\n", self.cluster.used_bytes >> 10));
         }

@@ -12,6 +12,7 @@ mod mongodb;
 mod mysql;
 mod mysql_configuration;
 mod mysql_preconditions;
+mod mysql_rows;
 mod node;
 mod older_directory;
 mod postgres;

@@ -6,18 +6,20 @@ use std::hash::{BuildHasherDefault, DefaultHasher};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use futures_util::FutureExt as _;
 use kubectl_stateful::engine_api::{
     FailedPrimary, FailoverDetails, HelperTask, MemberServer, OldPrimary, Places, ProbeAnswers,
     Promotion, PromotionRequest, Rejoin, Removal, RemovalRequest, StopRequest, SwitchoverDetails,
     SwitchoverPath, separate_configurations,
 };
-use kubectl_stateful::execute;
 use kubectl_stateful::model::{
-    Answer, Configuration, Known, Outcome, Pod as PodModel, Probe, ProbeOutput, Role, Verdict,
+    Answer, Configuration, Known, Outcome, Pod as PodModel, Probe, ProbeOutput, Role,
+    RowComparison, Verdict,
 };
 use kubectl_stateful::plan::{
     Check, Effect, HELPER_INPUT, ObjectRef, Operation, Returns, Step, Undo,
 };
+use kubectl_stateful::{collect, execute};
 
 use super::node::{COMMAND_TIMEOUT_SECONDS, Pod};
 use super::set::{StatefulSet, TIMEOUT, eventually};
@@ -83,6 +85,25 @@ impl StatefulSet {
             .precondition_probe(&self.server(ordinal).container)
             .unwrap();
         stdout_of(self.pods[ordinal].run(&probe.argv, ""))
+    }
+
+    /// Compares the rows of the second and the third member with those of the first.
+    pub(crate) fn compare_rows(&self) -> Vec<RowComparison> {
+        let servers: Vec<_> = self
+            .models
+            .iter()
+            .map(|model| (model, model.containers[0].name.clone()))
+            .collect();
+        let send = async |probes: Vec<(&PodModel, Probe)>| {
+            let run = |(pod, probe): (&PodModel, Probe)| {
+                let ordinal = self.models.iter().position(|model| model == pod).unwrap();
+                self.start_probe(ordinal, &probe, COMMAND_TIMEOUT_SECONDS)()
+            };
+            probes.into_iter().map(run).collect()
+        };
+        let counter = self.engine.row_counter.unwrap();
+        let comparing = collect::compare_rows(counter, &servers[0], &servers[1..], send);
+        comparing.now_or_never().unwrap()
     }
 
     /// Runs an operation on a member, and returns its value.

@@ -38,7 +38,7 @@ use crate::engine_api::peers::unresponsive_peers;
 use crate::engine_api::script::console_argv;
 use crate::engine_api::{
     AdditionMethod, Copies, Engine, FailoverManager, FixedSettings, FollowEmpty, Joining,
-    Operations, Promoter, RemovalMethod, Restart, Resync,
+    Operations, Promoter, RemovalMethod, Restart, Resync, RowCounter,
 };
 use crate::model::{DumpMethod, Pod, ProbeOutput, Topology, Workload};
 use probed_pod::read_pods;
@@ -50,6 +50,12 @@ const CONSOLE: &[&str] = &[
     include_str!("client.sh"),
     include_str!("console.sh"),
 ];
+
+const COUNT_ROWS: &str = concat!(
+    include_str!("../env_or_file.sh"),
+    include_str!("client.sh"),
+    include_str!("rows.sh")
+);
 
 /// MySQL and Percona Server.
 pub(super) const MYSQL: Engine = Engine {
@@ -70,6 +76,7 @@ pub(super) const MYSQL: Engine = Engine {
         judge::<promotion::PromotionCheck>,
     ],
     configurator: Some(configuration::CONFIGURATOR),
+    row_counter: Some(RowCounter(COUNT_ROWS)),
     resync: Resync::Verified(rebuild::rebuild),
     precondition_probe: Some(preconditions::login_probe),
     restart: Restart {

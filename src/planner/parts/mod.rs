@@ -26,5 +26,6 @@ pub(super) mod rejected_login;
 pub(super) mod rejoined;
 pub(super) mod role_reset;
 pub(super) mod stop;
+pub(super) mod tables;
 pub(super) mod verified;
 pub(super) mod volume_pairs;

@@ -27,7 +27,7 @@ use crate::planner::operations::scale::objections;
 use crate::planner::parts::downtime::{Downtime, Start, Work};
 use crate::planner::parts::fence::{move_to_volumes, set_fence};
 use crate::planner::parts::objections::{HAS_COPY, check_other_copies, node_off_confirmation};
-use crate::planner::parts::{clients, configuration, consumers, helper, rejoined};
+use crate::planner::parts::{clients, configuration, consumers, helper, rejoined, tables};
 
 /// Whether a member has lost its disk, and no other one is known to have its data.
 pub(super) fn starts_afresh(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> bool {
@@ -204,7 +204,9 @@ fn unreplicated_data(situation: &Situation<'_>, name: &PodName) -> Option<String
     let diverged = find_diverged(&situation.topology)
         .into_iter()
         .find(|(member, _)| member.pod == *name);
-    errant.or_else(|| diverged.map(|(_, how)| format!("{name} {how}")))
+    errant
+        .or_else(|| diverged.map(|(_, how)| format!("{name} {how}")))
+        .or_else(|| tables::own_data(situation, name))
 }
 
 /// Whether a member is known to have only data of the others. One that is down or disconnected
@@ -213,6 +215,7 @@ pub(super) fn is_redundant(situation: &Situation<'_>, name: &PodName) -> bool {
     rejoined::has_rejoined(situation, name) == Verdict::Passes
         && !situation.topology.is_delayed(name)
         && unreplicated_data(situation, name).is_none()
+        && tables::is_conclusive(situation, name)
 }
 
 /// Plans the rebuild of a member. `may_change_role` is whether the user has accepted that it

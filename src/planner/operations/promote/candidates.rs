@@ -6,9 +6,9 @@ use super::{Method, Promote, checks, failed_shard, full_volume, refusal, transfe
 use crate::analyze::facts::{PodState, Row};
 use crate::model::{
     Code, DATABASE_ANNOTATION, Known, NodeName, Objection, ObjectionKind, Pod, PodName, Role, Rule,
-    Severity, SyncState, entry_names,
+    Severity, SyncState,
 };
-use crate::phrase::{bytes, few, kubectl, text};
+use crate::phrase::bytes;
 use crate::planner::parts::members::replicas_of;
 use crate::planner::{Refusal, Situation};
 
@@ -333,33 +333,4 @@ pub(super) fn check_complete(situation: &Situation<'_>, to: &PodName) -> Option<
         ObjectionKind::Transient
     };
     Some(Rule::Incomplete.objection(kind, finding.message()))
-}
-
-/// Refuses a candidate that lacks a database or a table, although it has every transaction.
-pub(super) fn check_tables(
-    situation: &Situation<'_>,
-    from: &PodName,
-    to: &PodName,
-) -> Option<Objection> {
-    let topology = &situation.topology;
-    let missing = topology
-        .configuration_of(from)?
-        .data_missing_on(topology.configuration_of(to)?);
-    if missing.is_empty() {
-        return None;
-    }
-    // The statement that has created it may be on its way.
-    let lag = topology.member(to)?.lag.as_ref();
-    let kind = if lag.is_some_and(|lag| lag.bytes == Known::Value(0)) {
-        ObjectionKind::Permanent
-    } else {
-        ObjectionKind::Transient
-    };
-    let reason = format!("{to} lacks {} of {from}", few(&entry_names(&missing)));
-    let rebuild = kubectl("stateful rebuild {} -n {}", &[to, situation.namespace()]);
-    let fix = text!(
-        "unless it is still catching up, copy the primary: {}",
-        rebuild
-    );
-    Some(Rule::MissingTables.objection(kind, reason).fix(fix))
 }

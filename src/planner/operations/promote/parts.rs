@@ -16,7 +16,7 @@ use crate::planner::parts::draft::Draft;
 use crate::planner::parts::fixed_primary::check_privileged_accounts;
 use crate::planner::parts::members::member_server;
 use crate::planner::parts::pooler::PoolerPause;
-use crate::planner::parts::role_reset;
+use crate::planner::parts::{role_reset, tables};
 
 /// The inputs of a plan. `Details` is what the engine adds for one method.
 pub(super) struct PlanParts<Details> {
@@ -70,7 +70,7 @@ impl<Details> PlanParts<Details> {
     pub(super) fn objections_to_switchover(&self, situation: &Situation<'_>) -> Vec<Objection> {
         let mut found = Vec::from_iter(candidates::check_ready(situation, &self.to));
         found.extend(candidates::check_lag(situation, &self.to));
-        found.extend(candidates::check_tables(situation, &self.from, &self.to));
+        found.extend(tables::check_candidate(situation, &self.from, &self.to));
         found.extend(consumers::check_position_kept(situation, &self.from));
         found.extend(full_volume::check(situation, &self.to));
         found.extend(check_comparable(situation, &self.from, &self.to));
@@ -112,6 +112,7 @@ impl<Details> PlanParts<Details> {
         let new_primary = goal.new_primary().unwrap_or(&self.to);
         let mut notes = promotion.notes.clone();
         notes.extend(full_volume::note(situation, &self.to));
+        notes.extend(tables::notes(situation, &self.to));
         for replica in &self.unreachable {
             let note = if situation.is_sharded() {
                 text!("{replica} cannot be reached, and may have data that {new_primary} lacks")

@@ -13,7 +13,7 @@ use crate::plan::{
     SetHas, Step, Summary, Timeout, Undo, UndoRules, When,
 };
 use crate::planner::parts::consumers::{self, NextLog};
-use crate::planner::parts::{clients, gitops};
+use crate::planner::parts::{clients, gitops, tables};
 use crate::planner::{Refusal, Situation};
 
 /// Time on top of the grace period of a pod: detaching volumes, and delays of the control plane.
@@ -98,6 +98,9 @@ pub fn scale_down(
                 .map(|note| Text::from(note).essential()),
         );
         notes.extend(claim_notes(situation, row, &removal, request));
+        if request.delete_pvcs {
+            notes.extend(tables::notes(situation, &row.pod));
+        }
         notes.extend(situation.retained_volumes(&row.pod).iter().map(|volume| {
             text!(
                 "keeps the old volume pv/{}: {} deletes it",
@@ -173,7 +176,9 @@ fn objections(situation: &Situation<'_>, request: &ScaleDown) -> Vec<Objection> 
                 let reason = format!("no other server has the data of {}", row.pod);
                 found.push(Rule::Diverged.permanent(reason).about(row.pod.clone()));
             }
-            for mut objection in directories::check_deletion(situation, &row.pod) {
+            let mut against_deletion = tables::check_deletion(situation, &row.pod);
+            against_deletion.extend(directories::check_deletion(situation, &row.pod));
+            for mut objection in against_deletion {
                 if check_retention_policy(situation).is_none() {
                     objection = objection.fix("omit --delete-pvcs");
                 }
