@@ -534,7 +534,11 @@ pub(crate) fn keeps_state(set: &Workload) -> bool {
     set.has_claims() || places::has_scratch_memory(set)
 }
 
-fn shows_no_role(database: &DatabaseContext<'_>, context: &SetContext<'_>, engine: &str) -> bool {
+pub(crate) fn shows_no_role(
+    database: &DatabaseContext<'_>,
+    context: &SetContext<'_>,
+    engine: &str,
+) -> bool {
     let shows_role = |pod| engines::shows_role(context.workload, pod);
     engines::is_generic(engine) && !database.pods().any(shows_role)
 }

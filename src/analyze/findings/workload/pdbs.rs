@@ -57,7 +57,7 @@ fn missing_finding(
         predicate,
     )
     .why("draining two nodes at once takes down two members at once");
-    if !safety::relies_on_pdb(database, context, engine) {
+    if !safety::shows_no_role(database, context, engine) {
         return finding.next(create_pdb_command(context));
     }
     // Plans take such a PDB as evidence, so its limit must come from the user, and not from here.
