@@ -75,7 +75,8 @@ const MANUAL_REMOVAL_HINT: &str = "stop writing to it; run `SYSTEM SYNC REPLICA 
 pub(super) const ENGINE: Engine = Engine {
     name: ID,
     title: "ClickHouse",
-    directories: r"configured path /etc/clickhouse-server/config.xml /etc/clickhouse-server/config.d/*
+    directories: r"configured path /etc/clickhouse-server/config.xml \
+        /etc/clickhouse-server/config.d/*
         at /var/lib/clickhouse",
     recognition: &FINGERPRINT,
     probes: |_, _, container| single_probe(ID, container, SCRIPT),

@@ -101,14 +101,15 @@ impl Files {
 pub struct DataPlace {
     pub member: PodName,
     pub kind: PlaceKind,
-    /// The name of the volume or of the container, or the path of a volume of the image if that is known.
+    /// The name of the volume or of the container, or the path of a volume of the image if that is
+    /// known.
     pub name: String,
     pub content: PlaceContent,
     /// Whether it has more files than were measured.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_larger: bool,
-    /// The value of the [`SCRATCH_ANNOTATION`] that would also declare this place, unless the server
-    /// keeps its data there.
+    /// The value of the [`SCRATCH_ANNOTATION`] that would also declare this place, unless the
+    /// server keeps its data there.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub declaration: Vec<String>,
     /// The members from which this one gets that data again if it starts as a replica.

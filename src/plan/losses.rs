@@ -21,7 +21,8 @@ pub(super) fn describe(places: &[DataPlace]) -> String {
     join(groups)
 }
 
-/// Names every directory. A server may have hundreds of tables and settings, so only a few of those.
+/// Names every directory. A server may have hundreds of tables and settings, so only a few of
+/// those are named.
 fn join(places: impl Iterator<Item = (PlaceKind, String)>) -> String {
     let (mut directories, mut entries) = (Vec::new(), Vec::new());
     for (kind, words) in places {

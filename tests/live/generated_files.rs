@@ -11,8 +11,8 @@ use crate::support::{CommandResult, Namespace, READY, load_image_as, proves, run
 const WORKLOADS_PER_SEED: usize = 17;
 const JOBS_PER_WORKLOAD: usize = 4;
 
-/// Test images under names that no engine has, each with the path of its `VOLUME`. The first has the
-/// tools of BusyBox, and the second those of GNU.
+/// Test images under names that no engine has, each with the path of its `VOLUME`. The first has
+/// the tools of BusyBox, and the second those of GNU.
 const IMAGES: [(&str, &str, &str); 2] = [
     ("redis:7", "docker.io/local/plain-busybox:1", "/data"),
     (
@@ -173,7 +173,8 @@ impl Workload {
         let container = json!({
             "name": "main", "image": self.image, "imagePullPolicy": "Never", "volumeMounts": mounts,
             "command": ["sh", "-c", "trap 'exit 0' TERM; sleep 86400 & wait"],
-            "readinessProbe": {"exec": {"command": probe}, "periodSeconds": 2, "timeoutSeconds": 20, "failureThreshold": 1},
+            "readinessProbe": {"exec": {"command": probe}, "periodSeconds": 2,
+                "timeoutSeconds": 20, "failureThreshold": 1},
         });
         let labels = json!({"app": "app"});
         json!({
@@ -205,7 +206,10 @@ impl Workload {
             mkdir -p "$directory" "$pvc"
             if {is_linked}; then ln -sfn "$directory" "$pvc/link"; directory=$pvc/link; fi
             head -c {bytes} /dev/urandom >"$directory/$file"
-            if [ -n "$3" ]; then eval "exec 3$3\"\$directory/\$file\""; sleep 86400 >/dev/null 2>&1 & fi
+            if [ -n "$3" ]; then
+                eval "exec 3$3\"\$directory/\$file\""
+                sleep 86400 >/dev/null 2>&1 &
+            fi
             {is_ready} || : >/dev/shm/unready"#,
             is_linked = self.is_linked,
             bytes = self.kibibytes << 10,

@@ -263,8 +263,8 @@ pub(crate) struct Cluster {
     pub(crate) earlier_logins: Vec<String>,
     /// What each server has written to its log file.
     pub(crate) log_file: &'static str,
-    /// What a look at the files of a container finds, see `survey.rs`; empty for an image without a shell. By
-    /// default, the server writes to its PVCs, and to nothing else.
+    /// What a look at the files of a container finds, see `survey.rs`; empty for an image without a
+    /// shell. By default, the server writes to its PVCs, and to nothing else.
     pub(crate) survey: Option<&'static str>,
     /// The size that the kubelets report for each emptyDir.
     pub(crate) empty_dir_bytes: u64,

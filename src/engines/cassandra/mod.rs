@@ -68,8 +68,9 @@ const FINGERPRINT: Fingerprint = Fingerprint {
 pub(super) const ENGINE: Engine = Engine {
     name: "cassandra",
     title: "Cassandra",
-    directories: r#"configured "data_file_directories commitlog_directory hints_directory cdc_raw_directory" \
-        /etc/cassandra/cassandra.yaml /opt/bitnami/cassandra/conf/cassandra.yaml
+    directories: r#"configured "data_file_directories commitlog_directory hints_directory \
+        cdc_raw_directory" /etc/cassandra/cassandra.yaml \
+        /opt/bitnami/cassandra/conf/cassandra.yaml
         at /var/lib/cassandra"#,
 
     is_verified: true,

@@ -63,7 +63,8 @@ const FINGERPRINT: Fingerprint = Fingerprint {
 pub(super) const ENGINE: Engine = Engine {
     name: "elasticsearch",
     title: "Elasticsearch",
-    directories: r#"configured "path.data Epath.data data path.repo Epath.repo repo" config/*search.yml
+    directories: r#"configured "path.data Epath.data data path.repo Epath.repo repo" \
+        config/*search.yml
         at data /usr/share/*search/data"#,
     is_verified: true,
     recognition: &FINGERPRINT,

@@ -6,8 +6,8 @@ use std::process::Command;
 use crate::engine_api::survey::DIRECTORIES;
 use crate::engines::{ENGINES, by_name};
 
-/// An engine, the command line of its server, and the file `FILE` that this line names. `PLACE` is the
-/// directory to find, and `OTHER` one that has no data.
+/// An engine, the command line of its server, and the file `FILE` that this line names. `PLACE` is
+/// the directory to find, and `OTHER` one that has no data.
 const SERVERS: &[(&str, &str, &str)] = &[
     ("postgres", "postgres -D PLACE -k OTHER", ""),
     (

@@ -372,7 +372,8 @@ impl Case<'_, '_> {
         self.is_debugged_crash() && self.is_only_member()
     }
 
-    /// Whether a former primary gets its data back. A node of a sharded cluster would lose its ID too.
+    /// Whether a former primary gets its data back. A node of a sharded cluster would lose its ID
+    /// too.
     fn resyncs_as_replica(&self) -> bool {
         let situation = self.situation;
         situation.engine.copies.resync_empty_replica && !situation.topology.is_peer_cluster()
