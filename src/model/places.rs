@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::{ContainerName, Namespace, PodName, Uid};
-use crate::phrase::{CommandLine, kubectl};
+use crate::phrase::{CommandLine, Text, command, quote, text};
 
 /// The annotation of a StatefulSet with the volumes and mount paths whose files may be lost.
 pub const SCRATCH_ANNOTATION: &str = "kubectl-stateful.io/scratch";
@@ -16,17 +16,21 @@ pub const SCRATCH_ANNOTATION: &str = "kubectl-stateful.io/scratch";
 /// The entry of that annotation for the state that a member has in its memory.
 pub const SCRATCH_MEMORY: &str = "memory";
 
-/// The command that gives the annotation of a StatefulSet these entries.
+/// How to give the annotation of a StatefulSet these entries.
 pub fn declare_scratch<'e>(
     set: &str,
     namespace: &Namespace,
     entries: impl Iterator<Item = &'e str>,
-) -> CommandLine {
-    let annotation = format!("{SCRATCH_ANNOTATION}={}", entries.unique().join(","));
-    kubectl(
-        "annotate statefulset {} {} --overwrite -n {}",
-        &[&set, &annotation, namespace],
-    )
+) -> Text {
+    let entries = entries.unique().collect_vec();
+    let is_typable = |c: char| (c == ' ' || c.is_ascii_graphic()) && !",`".contains(c);
+    if !entries.iter().all(|entry| entry.chars().all(is_typable)) {
+        return format!("list it in the annotation {SCRATCH_ANNOTATION} of the StatefulSet").into();
+    }
+    let object = command("statefulset {} -n {}", &[&set, namespace]);
+    let value = entries.into_iter().map(quote).join(",");
+    let arguments = format!("annotate {object} --overwrite {SCRATCH_ANNOTATION}={value}");
+    text!("declare that: {}", CommandLine::new(arguments))
 }
 
 /// What was seen of the files of one pod. A container or volume that could not be read is missing.

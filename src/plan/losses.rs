@@ -83,8 +83,5 @@ pub(super) fn objection(member: &PodName, lost: &[&DataPlace], namespace: &Names
     let entries = lost.iter().flat_map(|place| &place.declaration);
     let (set, _ordinal) = member.as_str().rsplit_once('-').unwrap_or_default();
     let annotate = declare_scratch(set, namespace, entries.map(String::as_str));
-    objection.fix(text!(
-        "{cure}; if it may be lost, declare that: {}",
-        annotate
-    ))
+    objection.fix(text!("{cure}; if it may be lost, {}", annotate))
 }

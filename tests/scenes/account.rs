@@ -269,6 +269,16 @@ fn the_annotation_of_a_refusal_keeps_the_earlier_entries_and_lets_the_job_run() 
 }
 
 #[test]
+fn an_entry_with_control_characters_is_not_printed() {
+    let scene = app(&json!({"emptyDir": {}}), "/store", |set| {
+        set["metadata"]["annotations"] = json!({"kubectl-stateful.io/scratch": "a\u{1b}[2J"});
+    });
+    set_files(&scene, "/store/file 2048");
+    let refused = dry_run(&scene, "restart app", 4, "list it in the annotation");
+    assert!(!refused.stderr.contains('\u{1b}'), "{refused:?}");
+}
+
+#[test]
 #[ignore = "needs kubectl"]
 fn a_pdb_does_not_show_that_another_member_has_the_memory_of_one() {
     let scene = app(&json!({"emptyDir": {}}), "/store", |set| {

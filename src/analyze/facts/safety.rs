@@ -508,7 +508,7 @@ impl SafetyCheck<'_, '_> {
         Rule::RoleUnconfirmed
             .objection(Unknowable, reason)
             .fix(text!(
-                "if the state in its memory may be lost, declare that: {}",
+                "if the state in its memory may be lost, {}",
                 annotate
             ))
     }

@@ -12,7 +12,7 @@ use crate::model::{
     PlaceContent, PlaceKind, Pod, PodName, Role, SCRATCH_ANNOTATION, SCRATCH_MEMORY, Snapshot,
     Survey, Topology, Volume, Workload, declare_scratch,
 };
-use crate::phrase::CommandLine;
+use crate::phrase::Text;
 
 /// Images of programs that keep only what they can fetch again.
 const CACHE_IMAGES: &[&str] = &["argocd", "memcached", "varnish"];
@@ -81,8 +81,8 @@ pub(super) fn has_scratch_memory(set: &Workload) -> bool {
     is_cache(set) || declared_scratch(set).any(|entry| entry == SCRATCH_MEMORY)
 }
 
-/// The command that declares the memory of the members as scratch space.
-pub(super) fn declare_memory(set: &Workload) -> CommandLine {
+/// How to declare the memory of the members as scratch space.
+pub(super) fn declare_memory(set: &Workload) -> Text {
     let entries = declared_scratch(set).chain([SCRATCH_MEMORY]);
     declare_scratch(&set.meta.name, &set.meta.namespace, entries)
 }
