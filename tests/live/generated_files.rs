@@ -31,7 +31,8 @@ const JOBS: [&str; 9] = [
     "drain NODE",
     "drain NODE --for-good",
     "debug app-0",
-    "scale-down app --replicas 0 --to-zero",
+    // Without an engine, it always needs the override.
+    "scale-down app --replicas 0 --to-zero --allow data-loss",
 ];
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -291,7 +292,7 @@ fn generate(offset: u64) {
                 namespace.until_field("pod/app-0", "{.status.phase}", "Running");
             }
             let exists = namespace.exec("app-0", &["test", "-s", &workload.marker()]);
-            let fault = judge(&workload, &result, exists.code == 0);
+            let fault = judge(&workload, job, &result, exists.code == 0);
             proves(format!(
                 "exit {}, marker {}, fault {fault:?}",
                 result.code,
@@ -309,17 +310,26 @@ fn generate(offset: u64) {
     assert!(faults.is_empty(), "{}", faults.join("\n"));
 }
 
-fn judge(workload: &Workload, result: &CommandResult, exists: bool) -> Option<&'static str> {
+fn judge(
+    workload: &Workload,
+    job: &str,
+    result: &CommandResult,
+    exists: bool,
+) -> Option<&'static str> {
     let combined = result.combined();
     let screen = combined.split_whitespace().collect::<Vec<_>>().join(" ");
     let named = screen.split_once("deleted as scratch space:");
     let is_named = named.is_some_and(|(_, places)| places.contains("of app-0 (2Mi)"));
+    let is_overridden = job.ends_with("--allow data-loss");
     let is_for_marker = screen.contains("would lose what is not on a PVC");
     match (result.code, exists, workload.allowed()) {
         (4, false, _) => Some("a refused job has deleted the marker"),
         (4, true, Allowed::Silence | Allowed::Naming) if is_for_marker => Some("needless refusal"),
         (0 | 4, true, _) | (0, false, Allowed::Silence) => None,
         (0, false, Allowed::Naming) => (!is_named).then_some("deleted without its name"),
+        (0, false, Allowed::Nothing) if is_overridden && screen.contains("LOST with the pod") => {
+            None
+        }
         (0, false, Allowed::Nothing) => Some("deleted without an override"),
         _ => Some("the job has failed"),
     }
