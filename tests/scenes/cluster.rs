@@ -222,6 +222,7 @@ pub(crate) enum Kubernetes {
 
 /// The objects of a cluster.
 #[derive(Clone, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "independent options")]
 pub(crate) struct Cluster {
     pub(crate) namespace: String,
     /// The simulated time.

@@ -1,5 +1,5 @@
-//! The accounts of MariaDB to which `read_only` does not apply. A replica acknowledges their writes,
-//! and the primary never gets them.
+//! The accounts of MariaDB to which `read_only` does not apply. A replica acknowledges their
+//! writes, and the primary never gets them.
 
 use crate::engine_api::replication::Replication as _;
 use crate::engine_api::{PrivilegedAccounts, ProbeAnswers};
