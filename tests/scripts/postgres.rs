@@ -44,7 +44,7 @@ const POSTGRES: Fixture = Fixture {
             -c "SELECT pg_create_physical_replication_slot(name, true) FROM (VALUES ('db_1'), \
               ('db_2')) AS slot (name)"
         fi"#,
-    programs: "psql pg_basebackup pg_controldata pg_rewind pg_waldump postgres",
+    programs: "psql pg_basebackup pg_controldata pg_ctl pg_rewind pg_waldump postgres",
     stop: "INT",
 };
 
@@ -469,6 +469,47 @@ fn crashed_primary_with_a_logical_slot_is_rewound() {
     let rejoin = set.run_failover(0, &promotion).unwrap();
     assert_eq!(set.rejoin(0, &rejoin).unwrap(), "rewound");
     set.wait_until_all_replicate_from(1);
+}
+
+/// A helper pod runs no entrypoint, which would give the user a name and write the configuration.
+#[test]
+fn crashed_primary_is_rewound_without_a_user_name_or_configuration_files() {
+    let files = "/mnt/volumes/db-0/pgdata";
+    for change in [
+        "chown -R 1001 /mnt/volumes/db-0".to_owned(),
+        format!("rm {files}/postgresql.conf {files}/pg_hba.conf {files}/pg_ident.conf"),
+        // These files are only in the pod of the member, and the command must not run.
+        format!(
+            "printf '%s\\n' 'ssl = on' 'logging_collector = on' \"hba_file = '/etc/missing'\" \
+             'archive_mode = on' \"archive_command = 'touch ../archived'\" \
+             >>{files}/postgresql.auto.conf"
+        ),
+    ] {
+        let mut set = start_with_data();
+        fail_primary(&set, 0);
+        let promotion = set.plan_failover(0, 1);
+        let rejoin = set.run_failover(0, &promotion).unwrap();
+        set.node.run(&change, &[]);
+        assert_eq!(set.rejoin(0, &rejoin).unwrap(), "rewound", "{change}");
+        set.node.run("test ! -e /mnt/volumes/db-0/archived", &[]);
+        set.wait_until_all_replicate_from(1);
+        assert_eq!(rows(&set, 0), "100");
+    }
+}
+
+#[test]
+fn the_cause_of_a_failed_crash_recovery_is_reported() {
+    let mut set = start_with_data();
+    fail_primary(&set, 0);
+    let promotion = set.plan_failover(0, 1);
+    let rejoin = set.run_failover(0, &promotion).unwrap();
+    let change = "echo 'shared_preload_libraries = missing' >>$1/postgresql.conf";
+    set.node.run(change, &["/mnt/volumes/db-0/pgdata"]);
+    let method = set.rejoin(0, &rejoin).unwrap();
+    assert!(
+        method.starts_with("re-cloned") && method.contains(r#"could not access file "missing""#),
+        "{method}"
+    );
 }
 
 /// Its control file looks like that of a standby which was shut down at the last checkpoint.

@@ -22,26 +22,37 @@ needs_crash_recovery() {
     *) false ;;
   esac
 }
-# Runs a program as the owner. If it fails, sets $obstacle to its first error.
-try_as_owner() {
-  output=$(as_owner "$@" 2>&1 </dev/null) && code=0 || code=$?
-  printf '%s\n' "$output"
-  [ "$code" != 0 ] || return 0
-  obstacle=$(printf '%s\n' "$output" | while read -r line; do
+# Sets $obstacle to the first error in the output $1 of a program that has failed, or else to its last line.
+find_obstacle() {
+  obstacle=$(printf '%s\n' "$1" | while read -r line; do
     case $line in *FATAL:* | *PANIC:* | *error:* | *fatal:*) printf '%s\n' "$line" && break ;; esac
   done)
+  obstacle=${obstacle:-$(printf '%s\n' "$1" | tail -n 1)}
+}
+# Runs a program as the owner. If it fails, sets $obstacle.
+try_as_owner() {
+  output=$(as_owner "$@" 2>&1 </dev/null 3>&- 9<&-) && code=0 || code=$?
+  printf '%s\n' "$output"
+  [ "$code" != 0 ] || return 0
+  find_obstacle "$output"
   obstacle=${obstacle:-$1 has exited with $code}
   return 1
 }
 # pg_rewind would complete the crash recovery itself, but without the arguments of the member's pod: it fails if only those arguments set
 # wal_log_hints. pg_rewind also needs the WAL since the last common checkpoint, which the recovery would recycle.
+# The single-user mode needs a name for the user, which only the entrypoint of an image may supply. So this is a whole server that
+# accepts no client, archives nothing, and starts no background worker.
 recover() {
   needs_crash_recovery || return 0
   # The member is fenced, and in this pod another process may have the ID in its lock file.
   rm -f "$dir/standby.signal" "$dir/postmaster.pid"
-  prepare_own_start "$dir"
-  # shellcheck disable=SC2086 # several words
-  try_as_owner postgres --single -F -D "$dir" $options template1
+  prepare_own_start "$dir" reject
+  options="$options -c fsync=off -c archive_mode=off -c autovacuum=off -c max_worker_processes=0 -c lc_messages=C"
+  if try_as_owner pg_ctl -D "$dir" -s -t 86400 -l "$private/log" -o "$options" start &&
+    try_as_owner pg_ctl -D "$dir" -s -t 86400 -m fast stop; then return 0; fi
+  # pg_ctl only refers to the log.
+  if [ -s "$private/log" ]; then cat "$private/log" && find_obstacle "$(cat "$private/log")"; fi
+  return 1
 }
 # The dry run changes nothing, and fails if the data cannot be rewound.
 rewind() {
