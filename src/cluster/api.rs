@@ -395,14 +395,18 @@ impl Cluster {
         namespace: &Namespace,
         name: &str,
         uid: &str,
+        grace_seconds: Option<u32>,
         mode: RequestMode,
     ) -> Result<bool, ClusterError> {
-        let eviction = json!({
+        let mut eviction = json!({
             "apiVersion": "policy/v1",
             "kind": "Eviction",
             "metadata": {"name": name, "namespace": namespace},
             "deleteOptions": {"preconditions": {"uid": uid}, "dryRun": mode.dry_run()},
         });
+        if let Some(seconds) = grace_seconds {
+            eviction["deleteOptions"]["gracePeriodSeconds"] = json!(seconds);
+        }
         let mut path = format!("{}/{name}/eviction", self.namespaced::<Pod>(namespace).path);
         if mode == RequestMode::DryRun {
             // Admission webhooks see only the option of the request, and may have side effects.

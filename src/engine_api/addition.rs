@@ -90,6 +90,8 @@ pub struct Addition {
     pub is_known_to_join: bool,
     /// What the new member does not get by itself.
     pub note: Option<&'static str>,
+    /// The settings and users of the others that it will lack.
+    pub caveats: Vec<String>,
     /// Steps before its pod is created.
     pub before: Vec<Step>,
     /// The helper pod that first reads the old data. It fails unless that is the data of a replica
@@ -106,6 +108,7 @@ impl Addition {
     pub(crate) fn new(old_volume: OldVolume) -> Self {
         Self {
             objections: Vec::new(),
+            caveats: Vec::new(),
             old_volume,
             is_cloned_by_template: false,
             is_known_to_join: false,

@@ -75,7 +75,7 @@ pub use recovery::{DataPlace, EMPTY, Recovering, Recovery, Start, Survivor};
 pub(crate) use removal::RemovalMethod;
 pub use removal::{ProbeAnswers, Removal, RemovalRequest};
 pub use repair::RepairCall;
-pub use restart::{Maintenance, Restart, StopRequest};
+pub use restart::{LastSave, Maintenance, Restart, StopRequest};
 pub use rows::RowCounter;
 pub use shortage::blockers;
 pub use transfer::{LeaderTransfer, Leadership, Transfer, TransferRequest};

@@ -3,7 +3,7 @@
 use super::{MemberServer, ProbeAnswers, RemovalRequest};
 use crate::model::{Objection, PodName};
 use crate::phrase::Text;
-use crate::plan::{Check, Returns, Step};
+use crate::plan::{Check, Effect, ObjectRef, Returns, Step, Timeout};
 
 /// An engine's part of a restart or migration.
 pub struct Restart {
@@ -64,6 +64,10 @@ pub struct Maintenance {
     /// The step of `before` that writes what the shutdown would write. A migration also runs it
     /// before it measures its final pass.
     pub flush: Option<Step>,
+    /// Set if the server has acknowledged writes only in memory.
+    pub save: Option<LastSave>,
+    /// The time that its eviction gives it at least, if it would lose data by being killed.
+    pub grace_seconds: Option<u32>,
     /// The bytes that its shutdown writes from memory to a file.
     pub saved_bytes: u64,
     /// The bytes that its start reads into memory before it serves.
@@ -84,6 +88,19 @@ pub struct Maintenance {
     pub after: Vec<Step>,
     /// Steps that make the other members forget its former pod.
     pub clean_up: Vec<Step>,
+}
+
+/// How a server saves its memory before its pod ends, so that the grace period does not matter.
+#[derive(Clone, Debug)]
+pub struct LastSave {
+    pub pod: ObjectRef,
+    /// Stops the writes until the process of the server ends, and saves the data.
+    pub save: Effect,
+    /// The undo of `save`.
+    pub continue_writes: Effect,
+    /// The check that the files of the server still have every write.
+    pub is_saved: Check,
+    pub timeout: Timeout,
 }
 
 impl Maintenance {

@@ -290,9 +290,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         progress: &Progress,
     ) -> Result<Next, StopReason> {
         let started = Instant::now();
-        if self.plan.max_downtime.is_some()
-            && self.plan.stop_step().is_some_and(|stop| stop < index)
-        {
+        if self.plan.max_downtime.is_some() && self.plan.keeps_member_down(index) {
             self.down_since.get_or_insert_with(Stopwatch::start);
         }
         self.wait_reason = Text::default();

@@ -129,6 +129,7 @@ impl Effect {
             | Self::Fence { .. }
             | Self::FormerTaint { .. }
             | Self::SetAside { .. }
+            | Self::TestEviction { .. }
             | Self::Wait { .. }
             | Self::DeleteHelperPod { .. } => Fate::Keeps,
         }

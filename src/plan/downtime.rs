@@ -21,6 +21,9 @@ pub struct StoppedMember {
     pub is_working: bool,
     pub returns: Returns,
     pub next_node: NextNode,
+    /// The grace period of its eviction, if that is longer than the one of its pod.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub grace_seconds: Option<u32>,
     /// The stages that have no step in this plan.
     pub omitted: BTreeMap<DowntimeStage, Omission>,
 }
@@ -73,6 +76,7 @@ pub enum DowntimeStage {
     Prepare,
     Drain,
     PausePoolers,
+    SaveData,
     Stop,
     WhileDown,
     Start,
@@ -129,8 +133,20 @@ impl Plan {
     /// undo could lose data.
     pub fn downtime_limit(&self, index: usize) -> Option<Duration> {
         let limit = self.max_downtime?;
-        let counts = self.stop_step()? < index && index <= self.point_of_no_return()?;
+        let counts = self.keeps_member_down(index) && index <= self.point_of_no_return()?;
         counts.then(|| limit.duration())
+    }
+
+    /// Whether a step is not before the time in which its member serves no writes. An eviction may
+    /// wait for a PDB, so without a save, that time begins after it.
+    pub fn keeps_member_down(&self, index: usize) -> bool {
+        let first = self.save_step().or_else(|| Some(self.stop_step()? + 1));
+        first.is_some_and(|first| first <= index)
+    }
+
+    /// The number of the step that stops the writes of its member, and saves its data.
+    pub fn save_step(&self) -> Option<usize> {
+        self.first_step_of(DowntimeStage::SaveData)
     }
 
     pub fn first_step_of(&self, stage: DowntimeStage) -> Option<usize> {

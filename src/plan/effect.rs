@@ -206,6 +206,8 @@ pub enum Effect {
     /// Evicts a pod, which respects PDBs. The StatefulSet controller recreates it.
     /// <https://kubernetes.io/docs/concepts/scheduling-eviction/api-eviction/>
     Evict { pod: ObjectRef },
+    /// Waits until a dry run of that eviction succeeds.
+    TestEviction { pod: ObjectRef },
     /// One stage of a migration that copies or rebuilds volumes.
     Relocate {
         stage: Stage,
@@ -514,6 +516,7 @@ impl std::fmt::Display for Effect {
             } => write!(f, "force-delete pod/{}", pod.name),
             Self::DeletePod { pod, .. } => write!(f, "delete pod/{}", pod.name),
             Self::Evict { pod } => write!(f, "evict pod/{}", pod.name),
+            Self::TestEviction { pod } => write!(f, "check that pod/{} can be evicted", pod.name),
             Self::Relocate { stage, relocation } => {
                 f.write_str(&stage.description(relocation))?;
                 if *stage == Stage::Prepare
@@ -630,7 +633,10 @@ impl Effect {
         match self {
             Self::SetServiceSelector { from, to, .. } => vec![from, to],
             Self::ReplaceEndpoint { from, to, .. } => vec![&from.pod.name, &to.pod.name],
-            Self::Label { pod, .. } | Self::DeletePod { pod, .. } | Self::Evict { pod } => {
+            Self::Label { pod, .. }
+            | Self::DeletePod { pod, .. }
+            | Self::Evict { pod }
+            | Self::TestEviction { pod } => {
                 vec![&pod.name]
             }
             Self::Hold { member }
@@ -750,7 +756,9 @@ impl Effect {
             Self::DeletePod { .. } | Self::DeleteHelperPod { .. } => {
                 pod_permissions(&["get", "delete"])
             }
-            Self::Evict { .. } => vec![Permission::new("create", "", "pods/eviction")],
+            Self::Evict { .. } | Self::TestEviction { .. } => {
+                vec![Permission::new("create", "", "pods/eviction")]
+            }
             Self::Relocate { .. } => Stage::permissions(),
             Self::Debug { stage, .. } => stage.permissions(),
             // Without the permission to patch Services, clients wait until the pod is ready.

@@ -337,6 +337,7 @@ impl Effect {
             | Self::Release { .. }
             | Self::DeletePod { .. }
             | Self::Evict { .. }
+            | Self::TestEviction { .. }
             | Self::DeleteHelperPod { .. }
             | Self::Wait { .. } => Vec::new(),
         }

@@ -383,6 +383,7 @@ fn reword_effect(effect: &mut Effect) {
         | Effect::FormerTaint { .. }
         | Effect::DeletePod { .. }
         | Effect::Evict { .. }
+        | Effect::TestEviction { .. }
         | Effect::Relocate { .. }
         | Effect::Debug { .. }
         | Effect::DeleteHelperPod { .. } => {}

@@ -109,7 +109,8 @@ impl Run {
 
     fn current_pause(&self) -> Option<PauseSteps> {
         let pause = self.plan.pause()?;
-        let has_begun = self.plan.is_undo() || self.progress(pause.first) != Progress::Waiting;
+        let ends_pause = self.plan.is_undo() && pause.first == 0;
+        let has_begun = ends_pause || self.progress(pause.first) != Progress::Waiting;
         if !has_begun || !self.is_unfinished() || self.progress(pause.last) == Progress::Done {
             return None;
         }
@@ -202,7 +203,7 @@ impl Run {
             // The swap of a rebuild could be undone, but completing it starts the member sooner.
             self.progress(swap) == Progress::Waiting
         } else {
-            self.on_interruption() != OnInterruption::Resume
+            self.on_interruption() != OnInterruption::Resume || self.is_saving()
         };
         let needs_override = self.undo_rules().any(|rules| !rules.risks.is_empty());
         if can_return && !needs_override && !self.plan.is_undo() {
@@ -210,6 +211,12 @@ impl Run {
         } else {
             Some(WayOut::Resume)
         }
+    }
+
+    /// Whether its member may have stopped its writes for a save, and its pod has not been touched.
+    fn is_saving(&self) -> bool {
+        let is_waiting = |step| self.progress(step) == Progress::Waiting;
+        self.plan.save_step().is_some() && self.plan.stop_step().is_some_and(is_waiting)
     }
 
     /// Whether writes are paused, and only the remaining steps can resume them.
@@ -246,7 +253,8 @@ impl Run {
                 Progress::Began => !matches!(step.effect, Effect::Evict { .. }),
                 Progress::Done => true,
             };
-            counts && (stops_member(&step.effect) || start_of_downtime == Some(index))
+            let stops_writes = [start_of_downtime, self.plan.save_step()].contains(&Some(index));
+            counts && (stops_member(&step.effect) || stops_writes)
         })
     }
 }

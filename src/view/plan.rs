@@ -10,7 +10,7 @@ use crate::engines;
 use crate::model::{Command, PodName, Request};
 use crate::phrase::{self, Text, ToText, text};
 use crate::plan::{
-    DownMember, Effect, Goal, Plan, Progress, Run, RunStatus, Stage, Step, Undo, When,
+    Check, DownMember, Effect, Goal, Plan, Progress, Run, RunStatus, Stage, Step, Undo, When,
 };
 
 /// Columns before the text of a step.
@@ -529,7 +529,7 @@ pub(super) fn draw_step(
 }
 
 fn draw_checks(out: &mut String, step: &Step, screen: &Screen) {
-    let describe = |checks: &[crate::plan::Check]| {
+    let describe = |checks: &[Check]| {
         let descriptions: Vec<String> = checks.iter().map(ToString::to_string).collect();
         descriptions.join("; ")
     };
@@ -577,7 +577,16 @@ fn spare_note(plan: &Plan) -> Option<String> {
 /// The result of a step that waits for no check; `None` if it would only repeat the text of the
 /// step.
 fn effect_result(step: &Step) -> Option<String> {
-    if let Some(check) = step.applied_when.check() {
+    // For the steps before a stop, the end of the pod only makes them unnecessary.
+    let is_only_skipped = |check: &Check| {
+        matches!(
+            step.effect,
+            Effect::TestEviction { .. } | Effect::Wait { .. }
+        ) || (matches!(step.effect, Effect::Poll { .. }) && !matches!(check, Check::Engine(_)))
+    };
+    if let Some(check) = step.applied_when.check()
+        && !is_only_skipped(check)
+    {
         return Some(check.to_string());
     }
     let (Effect::Command { pod, .. } | Effect::Poll { pod, .. }) = &step.effect else {

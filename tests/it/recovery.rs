@@ -442,7 +442,7 @@ async fn sweep(
 }
 
 /// The effects that need no scenario.
-const NOT_SIMULATED: [&str; 11] = [
+const NOT_SIMULATED: [&str; 12] = [
     // The simulation has no revisions and no CSI drivers: `tests/scenes` has these.
     "FreezeRollout",
     "SetTemplate",
@@ -453,6 +453,8 @@ const NOT_SIMULATED: [&str; 11] = [
     "Adopt",
     // `tests/scenes/kept_volumes.rs` kills it at each write.
     "SetAside",
+    // Only Redis saves before an eviction: `tests/scenes/redis_save.rs` kills it at each write.
+    "TestEviction",
     // Its servers keep no data on volumes: `tests/live/exchange.rs` kills the exchange at each
     // step.
     "Rebind",

@@ -29,6 +29,7 @@ mod galera;
 mod generated_files;
 mod kafka;
 mod kept_volumes;
+mod last_writes;
 mod layouts;
 mod life;
 mod life_of_files;

@@ -328,3 +328,56 @@ fn a_master_is_removed_from_a_cluster_without_replicas() {
     assert_eq!(values.trim(), "300");
     assert!(valkey(&namespace, "shard-0", &["CLUSTER", "INFO"]).contains("known_nodes:3"));
 }
+
+#[test]
+fn a_new_shard_has_the_functions_users_and_settings_of_the_others() {
+    let namespace = Namespace::new("shard-functions");
+    let changes = [
+        &WITH_PASSWORD[..],
+        &[
+            ("replicas: 6", "replicas: 3"),
+            ("valkey/valkey:8", "library/redis:7"),
+        ],
+    ];
+    namespace.start(
+        &edited(&workload("redis-cluster"), &changes.concat()),
+        "shard",
+        3,
+    );
+    let shell = |script: &str| namespace.exec("shard-0", &["bash", "-ec", script]).ok();
+    shell(
+        r##"at() { echo "$(getent hosts shard-$1.shard | cut -d ' ' -f 1):6379"; }
+        redis-cli --cluster create $(at 0) $(at 1) $(at 2) --cluster-yes
+        for host in shard-{0,1,2}.shard; do
+          until redis-cli -h $host CLUSTER INFO | grep state:ok; do sleep 1; done
+          redis-cli -e -h $host FUNCTION LOAD "#!lua name=shop
+            redis.register_function('bump', function(keys) return redis.call('INCR', keys[1]) end)"
+          redis-cli -e -h $host ACL SETUSER app on '>own' '~*' +@all
+          redis-cli -e -h $host CONFIG SET maxmemory-policy allkeys-lru
+        done
+        redis-cli -e -h shard-2.shard FUNCTION LOAD "#!lua name=local
+          redis.register_function('quote', function() return '\"\\\\ é' end)"
+        redis-cli -e -h shard-1.shard ACL SETUSER reports on '>own' '~*' +@read"##,
+    );
+    namespace.changes(&["status", "shard", "--wait"]);
+
+    let screen = namespace.job("scale-up shard --replicas 4").combined();
+    let position = |text| screen.rfind(text).expect(text);
+    for text in [
+        "the functions of the other masters",
+        "configure shard-3 like",
+    ] {
+        assert!(
+            position(text) < position("an equal share of the slots"),
+            "{screen}"
+        );
+    }
+    let calls = "printf 'FCALL bump 1 key%s\\n' {1..200} | redis-cli -c --user app --pass own \
+                 --no-auth-warning | grep -cx 1";
+    assert_eq!(shell(calls).trim(), "200");
+    let new = |command| shell(&format!("redis-cli -h shard-3.shard {command}"));
+    assert_ne!(new("DBSIZE").trim(), "0");
+    assert_eq!(new("FCALL quote 0").trim(), "\"\\ é");
+    assert_eq!(new("ACL USERS"), "app\ndefault\nreports\n");
+    assert!(new("CONFIG GET maxmemory-policy").contains("allkeys-lru"));
+}

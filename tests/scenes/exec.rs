@@ -43,7 +43,7 @@ impl Call {
     /// Whether it makes the server of an evicted pod stop cleanly.
     pub(crate) fn is_shutdown(&self) -> bool {
         self.argv.get(2).is_some_and(|script| {
-            script.contains("stopping*) kill -INT") || script.contains("kill -TERM \"$server\"")
+            script.contains("stopping*) kill -INT") || script.contains("\npass_stop_signal TERM")
         })
     }
 

@@ -133,6 +133,7 @@ mod promotions;
 mod questions;
 mod rabbitmq;
 mod redis_configuration;
+mod redis_save;
 mod refusals;
 mod related_objects;
 mod resize;

@@ -63,7 +63,9 @@ fn a_rejected_replication_login_keeps_the_primary_running_but_not_a_standby() {
 fn a_restart_in_place_names_unlogged_tables_and_begins_with_a_checkpoint() {
     let scene = edited(|_, server| server["is_superuser"] = json!(true));
     fix_roles(&scene);
-    scene.cluster(|cluster| cluster.preconditions = "login unused\nshop.public.cache\nend\n");
+    scene.cluster(|cluster| {
+        cluster.preconditions = "login unused\nstop direct\nshop.public.cache\nend\n"
+    });
     dry_run(&scene, "restart db-0", 0, "shop.public.cache");
     dry_run(
         &scene,
@@ -71,6 +73,58 @@ fn a_restart_in_place_names_unlogged_tables_and_begins_with_a_checkpoint() {
         0,
         "postgres.write-checkpoint",
     );
+}
+
+#[test]
+fn unlogged_tables_get_a_longer_grace_period_and_are_checked_after_the_start() {
+    for (answer, seconds) in [
+        (
+            "login unused\nstop direct\nshop.public.cache\nend\n",
+            Some(600),
+        ),
+        (
+            "login unused\nstop shell\nshop.public.cache\nend\n",
+            Some(120),
+        ),
+        ("login unused\nend\n", None),
+    ] {
+        let scene = edited(|_, _| {});
+        fix_roles(&scene);
+        scene.cluster(|cluster| cluster.preconditions = answer);
+        let done = scene
+            .run(&["restart", "db-0", "--yes", "-o", "wide"])
+            .expect_exit(0);
+        assert_eq!(
+            done.contains("has kept its unlogged tables"),
+            seconds.is_some(),
+            "{done:?}"
+        );
+
+        let requests = scene.requests();
+        let eviction = requests
+            .iter()
+            .rfind(|request| request.path.ends_with("/eviction"));
+        let options = &eviction.unwrap().body["deleteOptions"];
+        assert_eq!(options["gracePeriodSeconds"].as_u64(), seconds);
+    }
+}
+
+#[test]
+fn unlogged_tables_need_an_override_if_the_server_may_not_get_the_stop_signal() {
+    let scene = edited(|_, _| {});
+    fix_roles(&scene);
+    let answer = "login unused\nstop other supervisord\nshop.public.cache\nend\n";
+    scene.cluster(|cluster| cluster.preconditions = answer);
+    for line in ["restart db-0", "debug db-0 --allow downtime"] {
+        dry_run(&scene, line, 4, "it runs under supervisord");
+    }
+    dry_run(
+        &scene,
+        "restart db-0 --allow data-loss",
+        0,
+        "unlogged tables are LOST",
+    );
+    dry_run(&scene, "restart db-2", 0, "db-2");
 }
 
 #[test]

@@ -5,6 +5,7 @@ use serde_json::json;
 use crate::exec::{Answer, Call, fails, prints, refuses};
 use crate::postgres::on_three_nodes;
 use crate::recorded;
+use crate::redis_save::is_save;
 use crate::report::finding;
 use crate::scene::{Scene, steps_of};
 
@@ -19,7 +20,13 @@ fn redis(sections: &'static str, entries: &'static str) -> Scene {
         "statefulsets/redis",
         json!({"metadata": {"annotations": null}}),
     );
-    scene.exec(move |_, call| answer(call, sections, entries));
+    let mut sections = sections.to_owned();
+    scene.exec(move |_, call| {
+        if is_save(call) {
+            sections += "== last-snapshot\ndone\n";
+        }
+        answer(call, &sections, entries)
+    });
     scene
 }
 
@@ -95,7 +102,7 @@ fn a_reconfigured_master_restarts_without_an_override_and_keeps_its_users() {
         .expect_exit(0);
     for step in [
         "save the unsaved configuration of redis-0",
-        "save a snapshot when it stops",
+        "pause writes on redis-0, and save its data",
         "apply the saved configuration on redis-0",
     ] {
         assert!(done.contains(step), "{done:?}");
@@ -204,7 +211,7 @@ fn a_master_whose_container_has_restarted_saves_both_files_and_its_keys_are_chec
     let command = ["restart", "redis-0", "--dry-run", "-o", "wide"];
     let shown = scene.run(&command).expect_exit(0);
     assert!(shown.contains("redis-0 has loaded its keys"), "{shown:?}");
-    assert!(!shown.contains("save a snapshot"), "{shown:?}");
+    assert!(!shown.contains("BGSAVE"), "{shown:?}");
 
     let mut states = scene.object("pods/redis-0")["status"]["containerStatuses"].clone();
     states[0]["restartCount"] = json!(1);
@@ -215,7 +222,7 @@ fn a_master_whose_container_has_restarted_saves_both_files_and_its_keys_are_chec
     let shown = scene.run(&command).expect_exit(0);
     for text in [
         "leave a snapshot on the volume of redis-0",
-        "snapshot when it stops",
+        "pause writes on redis-0, and save its data",
         "delete spare files",
     ] {
         assert!(shown.contains(text), "{shown:?}");
@@ -223,32 +230,33 @@ fn a_master_whose_container_has_restarted_saves_both_files_and_its_keys_are_chec
 }
 
 #[test]
-fn an_exchange_with_an_append_only_file_has_no_bgsave_in_its_pause() {
-    let scene = redis("== next-start\neither\n== memory\nused_memory:1000\n", "");
+fn an_exchange_with_an_append_only_file_saves_in_its_pause_only_if_that_setting_may_change() {
     let command = ["promote", "redis", "--to", "1"];
     assert_order(
-        &scene,
+        &redis("== next-start\neither\n", ""),
         &command,
         &[
             "redis.write-spare",
-            "redis.save-at-shutdown",
             "redis.fence",
+            "redis.count-keys",
+            "redis.save-candidate",
             "redis.check-keys",
         ],
     );
-    assert!(
-        !scene
-            .plan(&command)
-            .to_string()
-            .contains("redis.save-snapshot")
-    );
+    let plan = redis(AS_STARTED, "").plan(&command).to_string();
+    assert!(!plan.contains("BGSAVE"), "{plan}");
 }
 
 #[test]
 fn an_exchange_names_the_snapshot_that_stays() {
-    // Without the size of the data, the snapshot cannot be left to the shutdown.
+    let scene = redis(AS_STARTED, "");
+    scene.exec(|_, call| {
+        let mut answer = answer(call, AS_STARTED, "")?;
+        answer.stdout = answer.stdout.replace("appendonly\nyes", "appendonly\nno");
+        Some(answer)
+    });
     assert_order(
-        &redis("== next-start\neither\n", ""),
+        &scene,
         &["promote", "redis", "--to", "1"],
         &["redis.fence", "(BGSAVE); it stays on the volume"],
     );

@@ -25,5 +25,6 @@ mod rebuild;
 mod redis;
 mod redis_cluster;
 mod redis_configuration;
+mod redis_save;
 mod repairs;
 mod set;

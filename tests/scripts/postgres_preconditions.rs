@@ -45,12 +45,35 @@ fn a_standby_that_still_streams_has_its_login_tested_again() {
 }
 
 #[test]
+fn a_start_that_has_emptied_unlogged_tables_fails_the_check_once() {
+    let mut set = start_with_data();
+    let restart = |set: &mut StatefulSet, signal| {
+        set.pods[0].stop_server(signal);
+        set.restart(0);
+        set.wait_until_all_replicate_from(0);
+    };
+    let check = |set: &StatefulSet| set.run_operation(0, "postgres.check-unlogged-tables", &[], "");
+    restart(&mut set, "QUIT");
+    assert_eq!(check(&set).unwrap(), "", "it has no such table");
+
+    sql(&set, 0, "CREATE UNLOGGED TABLE cache AS SELECT 1");
+    restart(&mut set, "INT");
+    assert_eq!(check(&set).unwrap(), "");
+    assert_eq!(sql(&set, 0, "SELECT count(*) FROM cache"), "1");
+
+    restart(&mut set, "QUIT");
+    assert_eq!(sql(&set, 0, "SELECT count(*) FROM cache"), "0");
+    assert!(check(&set).unwrap_err().contains("EMPTY"));
+    assert!(check(&set).unwrap().starts_with("warning: "));
+}
+
+#[test]
 fn a_primary_lists_its_unlogged_tables_and_runs_a_checkpoint() {
     let set = start_with_data();
     sql(&set, 0, "CREATE UNLOGGED TABLE cache ()");
     assert_eq!(
         set.preconditions(0).unwrap(),
-        "login unused\npostgres.public.cache\nend\n"
+        "login unused\nstop other bash\npostgres.public.cache\nend\n"
     );
 
     let checkpoint = || sql(&set, 0, "SELECT redo_lsn FROM pg_control_checkpoint()");

@@ -1,5 +1,6 @@
 # Turns a shutdown that has begun into a fast one. SIGTERM, the default stop signal, waits for all sessions to end, and so for the kill.
-# It never begins a shutdown: the preStop hook runs first, and the pod may be a new one already.
+# It begins a shutdown only for a server that gets no signal.
+pass_stop_signal INT postgres postmaster
 for _ in 1 2 3; do
   for file in "${PGDATA-}/postmaster.pid" /proc/[0-9]*/cwd/postmaster.pid; do
     if [ -r "$file" ]; then break; fi

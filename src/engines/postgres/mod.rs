@@ -98,7 +98,10 @@ pub(super) const ENGINE: Engine = Engine {
     configurator: Some(configuration::CONFIGURATOR),
     restart: Restart {
         note: Some("an evicted member gets a fast shutdown, which ends its sessions"),
-        shutdown: Some(include_str!("fast-shutdown.sh")),
+        shutdown: Some(concat!(
+            include_str!("../pass-stop-signal.sh"),
+            include_str!("fast-shutdown.sh")
+        )),
         maintenance: preconditions::maintenance,
         member_notes: preconditions::stop_notes,
         ..Restart::PLAIN

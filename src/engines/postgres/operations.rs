@@ -108,6 +108,8 @@ operations! {
         => |_| script(include_str!("promotion/stop.sh"), &["on-request"]);
     CHECKPOINT = "postgres.write-checkpoint" ()
         => |args| script(include_str!("preconditions/checkpoint.sh"), args);
+    CHECK_UNLOGGED = "postgres.check-unlogged-tables" ()
+        => |args| script(include_str!("preconditions/check-unlogged.sh"), args);
     CATCH_UP = "postgres.end-blocking-queries" () => |_| {
         script(
             include_str!("preconditions/catch-up.sh"),

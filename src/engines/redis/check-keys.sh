@@ -2,13 +2,9 @@
 # describe it before its stop. $spare is `current` if the other kind of file got the last write too.
 old_snapshot=$1 old_appendonly=$2 spare=$3
 
-# Nothing here can bring the keys back, so `resume` must get past this step.
 report_loss() {
-  loss="$1; copy the files in $2, and start the server with its earlier settings on them"
-  printf '%s\n' "$loss" >"$state.loss"
   rm -f "${old_snapshot%/*}/$key_count" || true
-  delete_marks
-  failed "$loss"
+  end_with_loss "$1; copy the files in $2, and start the server with its earlier settings on them"
 }
 # shellcheck disable=SC3013 # dash, bash and BusyBox have it
 has_other_path() {
@@ -31,7 +27,8 @@ check_master() {
   counted="it has $keys keys, and had ${old_keys:-an unknown number} without an expiry"
   if has_other_path; then report_loss "the master has started with another dir or dbfilename: $counted" "${old_snapshot%/*}"; fi
   if [ "$appendonly" != "$old_appendonly" ]; then
-    if [ "$spare" != current ] || may_have_lost_keys || has_ignored_newer_aof; then
+    if has_ignored_newer_aof; then end_with_older_data; fi
+    if [ "$spare" != current ] || may_have_lost_keys; then
       keep_ignored_files
       report_loss "the master has started with appendonly $appendonly, and may lack writes: $counted" "$kept"
     fi

@@ -2,14 +2,19 @@
 //! <https://redis.io/docs/latest/operate/oss_and_stack/management/scaling/#add-a-new-node>
 
 use super::cluster::ClusterView;
-use super::operations::{JOIN_CLUSTER, TAKE_SLOTS};
+use super::configuration::NewNode;
+use super::operations::{COPY_FUNCTIONS, JOIN_CLUSTER, TAKE_SLOTS};
 use super::topology::ProbedPods;
-use crate::engine_api::{Addition, AdditionRequest, OldVolume};
+use crate::engine_api::{Addition, AdditionRequest, OldVolume, ProbeAnswers};
 use crate::model::Recipient;
 use crate::plan::{Check, SetHas, Step, Timeout, Undo};
 
 /// Plans the addition of a node. Its script refuses an old volume that still has slots.
-pub(super) fn addition(probed_pods: &ProbedPods<'_>, request: &AdditionRequest<'_>) -> Addition {
+pub(super) fn addition(
+    answers: &ProbeAnswers<'_>,
+    probed_pods: &ProbedPods<'_>,
+    request: &AdditionRequest<'_>,
+) -> Addition {
     let view = ClusterView::of(probed_pods);
     let replicas: Vec<usize> = view
         .serving_masters()
@@ -26,40 +31,48 @@ pub(super) fn addition(probed_pods: &ProbedPods<'_>, request: &AdditionRequest<'
     let recipient = Recipient::member(request.workload, name);
     let host = recipient.host();
     let pods = request.workload.replicas + request.added_before + 1;
-    let step = |description, operation| Step {
+    let step = |effect| Step {
         // Some templates are ready only once the node is in the cluster.
         requires: vec![
             Check::Set(SetHas::Replicas(pods)),
             Check::Set(SetHas::Pods(vec![request.name.clone()])),
         ],
         ..Step::idempotent(
-            via.poll(description, operation),
+            effect,
             Undo::impossible("`scale-down` removes the node again"),
             Timeout::seconds(60 * 60),
         )
     };
 
     let (before, after) = (request.added_before as usize, request.added_after as usize);
-    let after = if starts_shard(&replicas, before, after) {
-        vec![
-            step(
-                format!("add {name} to the cluster as a master (CLUSTER MEET)"),
-                JOIN_CLUSTER.with(&[host, "master"]),
-            ),
-            step(
-                format!("give {name} an equal share of the slots (redis-cli --cluster reshard)"),
-                TAKE_SLOTS.with(&[host]),
-            ),
-        ]
+    let is_master = starts_shard(&replicas, before, after);
+    let configuration = NewNode::of(answers, &view, request, is_master);
+    let mut effects = Vec::new();
+    if is_master {
+        effects.push(via.poll(
+            format!("add {name} to the cluster as a master (CLUSTER MEET)"),
+            JOIN_CLUSTER.with(&[host, "master"]),
+        ));
+        effects.push(via.poll(
+            format!("give {name} the functions of the other masters (FUNCTION RESTORE)"),
+            COPY_FUNCTIONS.with(&[host]),
+        ));
+        effects.extend(configuration.copies);
+        effects.push(via.poll(
+            format!("give {name} an equal share of the slots (redis-cli --cluster reshard)"),
+            TAKE_SLOTS.with(&[host]),
+        ));
     } else {
-        vec![step(
+        effects.push(via.poll(
             format!("add {name} to the cluster as a replica of the master that has the fewest"),
             JOIN_CLUSTER.with(&[host, "replica"]),
-        )]
-    };
+        ));
+        effects.extend(configuration.copies);
+    }
     Addition {
         is_known_to_join: true,
-        after,
+        after: effects.into_iter().map(step).collect(),
+        caveats: configuration.caveats,
         ..Addition::new(OldVolume::CatchesUp)
     }
 }

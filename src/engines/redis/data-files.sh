@@ -3,6 +3,8 @@ kept=$directory/kubectl-stateful.not-loaded.$run_id
 # Each exists while the file of its kind is only a spare one, and has the run ID of the server that wrote it.
 aof_mark=$directory/kubectl-stateful.spare-aof
 snapshot_mark=$directory/kubectl-stateful.spare-snapshot
+# Exists if the snapshot has followed the last write.
+complete_mark=$directory/kubectl-stateful.snapshot-complete
 # The name of the file with the keys that the data had before a stop: those without an expiry, and all. `probe.sh` reads it too.
 key_count=kubectl-stateful.keys
 
@@ -32,7 +34,7 @@ keep_ignored_files() {
 }
 # Whether the server has loaded a snapshot although an append-only file is newer, as after a kill during the last save.
 has_ignored_newer_aof() {
-  [ "$appendonly" = no ] || return 1
+  [ "$appendonly" = no ] && [ ! -e "$complete_mark" ] || return 1
   for part in "$aof_file" "$aof_directory"/*.aof; do
     # shellcheck disable=SC3013 # dash, bash and BusyBox have it
     if [ -s "$part" ] && [ "$part" -nt "$snapshot" ]; then return 0; fi
@@ -50,7 +52,7 @@ count_keys() {
     lasting_keys=$((lasting_keys + ${all%%,*} - ${expiring%%,*}))
   done
 }
-delete_marks() { rm -f "$aof_mark" "$snapshot_mark" "$directory/$key_count"; }
+delete_marks() { rm -f "$aof_mark" "$snapshot_mark" "$complete_mark" "$directory/$key_count"; }
 # Disables the append-only file if this server writes it only as a spare, and deletes it.
 stop_spare_aof() {
   [ "$(cat "$aof_mark" 2>/dev/null)" = "$run_id" ] || return 0
@@ -61,30 +63,4 @@ stop_spare_aof() {
 delete_aof() {
   rm -f "$aof_file" "$aof_directory/${aof_file##*/}".* "$aof_directory/temp-${aof_file##*/}.incr"
   rmdir "$aof_directory" 2>/dev/null || true
-}
-# Whether the start has loaded the append-only file. `restore.sh` may have changed appendonly since; enabling it causes a rewrite.
-has_started_with_aof() {
-  case $persistence in *aof_enabled:1*aof_rewrite_in_progress:0*aof_rewrite_scheduled:0*aof_last_rewrite_time_sec:-1*) return 0 ;; esac
-  case $(cat "$state.start" 2>/dev/null) in *'setting:appendonly "yes"'*) return 0 ;; esac
-  [ "$appendonly" = yes ] && ! may_have_run 'config|set'
-}
-# Deletes a spare file that the start has not loaded, and ends the script. A later start could load it with old data.
-end_without_spares() {
-  if has_started_with_aof; then
-    if [ -e "$snapshot_mark" ] && [ "$appendonly" = yes ]; then rm -f "$snapshot"; fi
-  elif [ -e "$aof_mark" ] && [ "$appendonly" = no ]; then
-    # Without save points, the last snapshot is that of an exchange, which has all writes.
-    if has_ignored_newer_aof && [ -n "$(setting save)" ]; then
-      keep_ignored_files
-      end_with_warning "the server has not saved its last writes in its snapshot; they are in $kept"
-    fi
-    delete_aof
-  fi
-  delete_marks
-  ok
-}
-# Keeps all files, because one may be the only copy.
-end_with_warning() {
-  delete_marks
-  ok "warning: $1"
 }

@@ -2,6 +2,7 @@
 
 use super::clients::MEET_NODES;
 use super::cluster::{ClusterNode, ClusterView, short_id};
+use super::last_snapshot::stopped_writes;
 use super::nodes::{Nodes, SLOTS};
 use super::sentinel::Address;
 use super::server::Server;
@@ -81,7 +82,7 @@ fn server_findings(probed_pods: &ProbedPods<'_>) -> Vec<Finding> {
     let of_masters = masters.flat_map(|(probed, server)| {
         persistence_off(probed, server)
             .into_iter()
-            .chain(min_replicas_unmet(probed, server))
+            .chain(stopped_writes(probed, server).or_else(|| min_replicas_unmet(probed, server)))
     });
     of_masters
         .chain(servers().filter_map(|(probed, server)| persistence_failed(probed, server)))

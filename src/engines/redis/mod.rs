@@ -16,6 +16,7 @@ mod consumers;
 mod findings;
 mod former_pods;
 mod info;
+mod last_snapshot;
 mod modules;
 mod nodes;
 mod objections;
@@ -77,6 +78,7 @@ pub(super) const ENGINE: Engine = Engine {
         judge::<sentinel_set::Peers>,
         judge::<WithId<cluster_removal::NodeState>>,
         judge::<promotion::PromotionCheck>,
+        judge::<last_snapshot::SaveCheck>,
     ],
     resync: Resync::Verified(resync::rebuild),
     configurator: Some(configuration::CONFIGURATOR),
@@ -84,7 +86,10 @@ pub(super) const ENGINE: Engine = Engine {
         maintenance: persistence::maintenance,
         risk: resync::restart_risk,
         member_notes: consumers::restart_notes,
-        shutdown: Some(include_str!("pass-stop-signal.sh")),
+        shutdown: Some(concat!(
+            include_str!("../pass-stop-signal.sh"),
+            "pass_stop_signal TERM redis-server valkey-server"
+        )),
         ..Restart::PLAIN
     },
     promoter: Some(Promoter {

@@ -2,16 +2,21 @@
 
 use super::CLIENT;
 use crate::engine_api::operation::Parameter::{
-    Host, Name, Number, OneOf, Optional, Path, Text, Word,
+    self, Host, Name, Number, OneOf, Optional, Path, Text, Word,
 };
 use crate::engine_api::operation::{Definition, operations};
 use crate::engine_api::script::change_argv;
 use crate::plan::HELPER_INPUT;
 
-const CHANGE: &str = concat!(include_str!("settings.sh"), include_str!("change.sh"));
-const DATA_FILES: &str = concat!(
+pub(super) const CHANGE: &str = concat!(include_str!("settings.sh"), include_str!("change.sh"));
+pub(super) const DATA_FILES: &str = concat!(
     include_str!("started-empty.sh"),
     include_str!("data-files.sh")
+);
+pub(super) const WRITES: &str = include_str!("writes.sh");
+pub(super) const SNAPSHOTS: &str = concat!(
+    include_str!("child-process.sh"),
+    include_str!("last-snapshot.sh")
 );
 const OWN_NODES: &str = concat!(
     include_str!("../recipients.sh"),
@@ -25,6 +30,8 @@ const ENTRIES: &str = concat!(
     include_str!("configuration/tables.sh"),
     include_str!("configuration/values.sh")
 );
+
+const NEED: Parameter = OneOf(&["required", "optional"]);
 
 operations! {
     REJOIN = "redis.rejoin-cluster" (Host, Word, Optional(&Word))
@@ -43,6 +50,9 @@ operations! {
         => |args| server(&[SLOTS, include_str!("take-slots.sh")].concat(), args);
     JOIN_CLUSTER = "redis.join-cluster" (Host, OneOf(&["master", "replica"]))
         => |args| server(&[OWN_NODES, MEET, include_str!("join-cluster.sh")].concat(), args);
+    /// The new master.
+    COPY_FUNCTIONS = "redis.copy-functions" (Host)
+        => |args| server(include_str!("copy-functions.sh"), args);
     RESET_SENTINEL = "redis.reset-sentinel" (Text)
         => |args| sentinel(include_str!("reset-sentinel.sh"), args);
     TEST_CONNECTION = "redis.test-connection" (Host, Number)
@@ -53,15 +63,11 @@ operations! {
         => |args| with_entries(include_str!("configuration/export.sh"), args);
     IMPORT_CONFIGURATION = "redis.import-configuration" (Word) [Word]
         => |args| with_entries(include_str!("configuration/import.sh"), args);
-    ADOPT_CONFIGURATION = "redis.adopt-configuration" (Word) [Word] => |args| {
-        with_entries(
-            concat!(
-                include_str!("configuration/adopt.sh"),
-                include_str!("configuration/import.sh")
-            ),
-            args,
-        )
-    };
+    ADOPT_CONFIGURATION = "redis.adopt-configuration" (Word) [Word]
+        => |args| on_new_member(include_str!("configuration/adopt.sh"), args);
+    /// Like `ADOPT_CONFIGURATION`, for a member that must not get clients without the entries.
+    COPY_CONFIGURATION = "redis.copy-configuration" (Word) [Word]
+        => |args| on_new_member("", args);
     REVERT_CONFIGURATION = "redis.revert-configuration" ()
         => |args| with_entries(include_str!("configuration/revert.sh"), args);
     DISCARD_CONFIGURATION = "redis.discard-configuration" ()
@@ -122,18 +128,23 @@ operations! {
     SAVE_SNAPSHOT = "redis.save-snapshot" ()
         => |args| server(include_str!("promotion/save-snapshot.sh"), args);
     WRITE_AOF = "redis.write-aof" () => |args| server(include_str!("promotion/write-aof.sh"), args);
+    /// Only stored runs have it.
     SAVE_AT_SHUTDOWN = "redis.save-at-shutdown" ()
         => |args| server(include_str!("save-at-shutdown.sh"), args);
-    DROP_SPARE = "redis.drop-spare" ()
-        => |args| server(&[DATA_FILES, include_str!("drop-spare.sh")].concat(), args);
-    WRITE_SPARE = "redis.write-spare"
-        (OneOf(&["aof", "snapshot"]), OneOf(&["required", "optional"]))
-        => |args| server(&[DATA_FILES, include_str!("write-spare.sh")].concat(), args);
+    SAVE_BEFORE_STOP = "redis.save-before-stop" (NEED, OneOf(&["sentinels", "none"]))
+        => |args| with_files(include_str!("save-before-stop.sh"), args);
+    CONTINUE_WRITES = "redis.continue-writes" ()
+        => |args| with_files(include_str!("continue-writes.sh"), args);
+    SAVE_CANDIDATE = "redis.save-candidate" (NEED)
+        => |args| with_files(include_str!("promotion/save-candidate.sh"), args);
+    DROP_SPARE = "redis.drop-spare" () => |args| after_start(include_str!("drop-spare.sh"), args);
+    WRITE_SPARE = "redis.write-spare" (OneOf(&["aof", "snapshot"]), NEED)
+        => |args| with_files(include_str!("write-spare.sh"), args);
     COUNT_KEYS = "redis.count-keys" ()
         => |args| server(&[DATA_FILES, include_str!("count-keys.sh")].concat(), args);
     CHECK_KEYS = "redis.check-keys"
         (Text, OneOf(&["yes", "no"]), OneOf(&["current", "older"]))
-        => |args| server(&[DATA_FILES, include_str!("check-keys.sh")].concat(), args);
+        => |args| after_start(include_str!("check-keys.sh"), args);
     SET_MASTER = "redis.set-master" (Host, Number)
         => |args| server(concat!(include_str!("promotion/set-master.sh"), "ok"), args);
     UNSET_MASTER = "redis.unset-master" ()
@@ -151,10 +162,11 @@ operations! {
     SET_PRIORITY = "redis.set-priority" (Number)
         => |args| server(include_str!("promotion/set-priority.sh"), args);
     FENCE = "redis.fence" (Number) [Number]
-        => |args| server(include_str!("promotion/fence.sh"), args);
-    UNFENCE = "redis.unfence" (Number) => |args| server(include_str!("promotion/unfence.sh"), args);
+        => |args| with_writes(include_str!("promotion/fence.sh"), args);
+    UNFENCE = "redis.unfence" (Number)
+        => |args| with_writes(include_str!("promotion/unfence.sh"), args);
     DEMOTE_AND_UNFENCE = "redis.demote-and-unfence" (Number, Host, Number)
-        => |args| server(include_str!("promotion/unfence.sh"), args);
+        => |args| with_writes(include_str!("promotion/unfence.sh"), args);
     RESET_OUTSIDE_SENTINELS = "redis.reset-outside-sentinels" (Text)
         => |args| outside(include_str!("reset-outside-sentinels.sh"), args);
     OUTSIDE_SENTINEL_FAILOVER = "redis.outside-sentinel-failover" (Text) => |args| {
@@ -173,6 +185,7 @@ operations! {
 pub(super) const PIPES: &[(Definition, Definition)] = &[
     (EXPORT_CONFIGURATION, IMPORT_CONFIGURATION),
     (EXPORT_CONFIGURATION, ADOPT_CONFIGURATION),
+    (EXPORT_CONFIGURATION, COPY_CONFIGURATION),
     (ROLE, CONFIGURE_REPLICA),
     (ROLE, FOLLOW),
     (SHOW_HISTORY, INSPECT_OLD_DATA),
@@ -189,8 +202,29 @@ fn after_login(text: &str, args: &[&str]) -> Vec<String> {
     server(&[include_str!("promotion/login.sh"), text].concat(), args)
 }
 
+fn with_writes(text: &str, args: &[&str]) -> Vec<String> {
+    server(&[WRITES, text].concat(), args)
+}
+
+fn with_files(text: &str, args: &[&str]) -> Vec<String> {
+    with_writes(&[DATA_FILES, SNAPSHOTS, text].concat(), args)
+}
+
+fn after_start(text: &str, args: &[&str]) -> Vec<String> {
+    with_files(&[include_str!("after-start.sh"), text].concat(), args)
+}
+
 fn with_entries(text: &str, args: &[&str]) -> Vec<String> {
     server(&[DATA_FILES, ENTRIES, text].concat(), args)
+}
+
+fn on_new_member(on_failure: &str, args: &[&str]) -> Vec<String> {
+    let parts = [
+        include_str!("configuration/new-member.sh"),
+        on_failure,
+        include_str!("configuration/import.sh"),
+    ];
+    with_entries(&parts.concat(), args)
 }
 
 fn restore(_: &[&str]) -> Vec<String> {

@@ -2,12 +2,13 @@
 //!
 //! A start loads either the snapshot or the append-only file. No probe can tell which, because a
 //! new pod may get other arguments or files. So a master writes the other kind too, as a spare,
-//! while it still serves. A spare snapshot must follow the last write and prolongs the pause, so it
-//! is left out unless something indicates a change. A last step checks which data the start has
-//! loaded, and deletes the spare file.
+//! while it still serves. A snapshot must follow the last write (see [`super::last_snapshot`]) and
+//! prolongs the pause, so a spare one is left out unless something indicates a change. A last step
+//! checks which data the start has loaded, and deletes the spare file.
 //! <https://redis.io/docs/latest/operate/oss_and_stack/management/persistence/>
 
 use super::former_pods::{Former, forget};
+use super::last_snapshot::{lift_saved_fence, save_before_stop};
 use super::server::{NextStart, Server};
 use super::topology::{ProbedPod, ProbedPods, read_pods};
 use super::{modules, operations, sentinel_set};
@@ -19,9 +20,9 @@ use crate::plan::{AppliedWhen, Effect, Returns, Step, Timeout, Undo};
 const STAYS: &str = "it stays on the volume, so a later start can bring deleted keys back";
 
 /// Timeout for writing all data to a file.
-const SAVE_TIMEOUT: Timeout = Timeout::seconds(600);
+pub(super) const SAVE_TIMEOUT: Timeout = Timeout::seconds(600);
 
-/// Whether a master starts again with all its data, after [`before_stop`] and a clean shutdown.
+/// Whether a master starts again with all its data, after the steps of [`keep_data`].
 pub(super) fn survives_restart(master: &ProbedPod<'_>) -> bool {
     let Some(server) = master.server() else {
         return false;
@@ -162,6 +163,15 @@ pub(super) enum Need {
     Optional,
 }
 
+impl Need {
+    pub(super) fn word(self) -> &'static str {
+        match self {
+            Self::Required => "required",
+            Self::Optional => "optional",
+        }
+    }
+}
+
 /// Keeps the data of a master, lets any member start again, and makes the sentinels forget its pod.
 pub(super) fn maintenance(answers: &ProbeAnswers<'_>, stop: &StopRequest<'_>) -> Maintenance {
     let name = stop.member.name.as_str();
@@ -181,7 +191,8 @@ pub(super) fn maintenance(answers: &ProbeAnswers<'_>, stop: &StopRequest<'_>) ->
         // In an exchange, the candidate saves a snapshot even without save points.
         let is_exchange = stop.returns == Returns::Exchanged;
         let bytes = server.memory_used.unwrap_or_default();
-        if server.has_save_points || (is_exchange && !server.has_aof) {
+        let saves = maintenance.save.is_some() || (is_exchange && !server.has_aof);
+        if server.has_save_points || saves {
             maintenance.saved_bytes = bytes;
         }
         if server.persists == Known::Value(true) || is_exchange {
@@ -213,6 +224,19 @@ fn keep_data(probed_pods: &ProbedPods<'_>, stop: &StopRequest<'_>) -> Option<Mai
     // The plan announces the loss of data outside of PVCs.
     let has_pvc = !probed.pod.claims.is_empty();
     let mut maintenance = Maintenance::default();
+    if server.failed_to_write.is_none() {
+        let last_snapshot = if server.has_aof {
+            (change != ModeChange::NoSign).then_some(need)
+        } else {
+            Some(Need::Required)
+        };
+        maintenance.save = last_snapshot.map(|need| save_before_stop(&member, server, need));
+    }
+    if maintenance.save.is_some() && stop.returns.has_own_data() {
+        let step = lift_saved_fence(stop.member.workload, &member, server);
+        maintenance.verify.extend(step);
+    }
+
     let is_current = if !can_save(probed, server) {
         false
     } else if !server.has_aof {
@@ -225,7 +249,7 @@ fn keep_data(probed_pods: &ProbedPods<'_>, stop: &StopRequest<'_>) -> Option<Mai
         } else if has_pvc || change == ModeChange::Likely {
             maintenance.early.push(spare);
         }
-        // The shutdown saves again, but it is killed at the end of the grace period.
+        // A server that cannot save must fail before its writes are stopped.
         maintenance.flush = Some(write_snapshot(&member, Need::Required));
         maintenance.before.extend(maintenance.flush.clone());
         server.has_config
@@ -233,10 +257,7 @@ fn keep_data(probed_pods: &ProbedPods<'_>, stop: &StopRequest<'_>) -> Option<Mai
         server.has_save_points
     } else {
         maintenance.before.push(write_snapshot(&member, need));
-        if server.has_config {
-            maintenance.before.push(save_at_shutdown(&member));
-        }
-        server.has_config || server.has_save_points
+        true
     };
 
     let spare = if is_current {
@@ -260,11 +281,8 @@ fn without_undo(effect: Effect) -> Step {
 }
 
 fn write_file(member: &MemberServer, description: String, kind: &str, need: Need) -> Step {
-    let need = match need {
-        Need::Required => "required",
-        Need::Optional => "optional",
-    };
-    without_undo(member.poll(description, operations::WRITE_SPARE.with(&[kind, need])))
+    let operation = operations::WRITE_SPARE.with(&[kind, need.word()]);
+    without_undo(member.poll(description, operation))
 }
 
 pub(super) fn write_spare_aof(member: &MemberServer, need: Need) -> Step {
@@ -293,14 +311,6 @@ pub(super) fn write_snapshot(member: &MemberServer, need: Need) -> Step {
         member.pod.name
     );
     write_file(member, description, "snapshot", need)
-}
-
-/// Must follow a snapshot: with a save point, one that fails would stop the writes.
-pub(super) fn save_at_shutdown(member: &MemberServer) -> Step {
-    without_undo(member.command(
-        format!("make {} save a snapshot when it stops", member.pod.name),
-        operations::SAVE_AT_SHUTDOWN.with(&[]),
-    ))
 }
 
 /// Clients change the number of keys until the server stops, so a plan cannot have it.
@@ -384,6 +394,16 @@ pub(super) fn save_snapshot(member: &MemberServer) -> Step {
         Undo::not_needed("a snapshot does no harm"),
         SAVE_TIMEOUT,
     )
+}
+
+/// Saves the candidate of an exchange once it has the last write. It must follow [`count_keys`],
+/// whose undo also reverts this step.
+pub(super) fn save_candidate(member: &MemberServer, need: Need, is_spare: bool) -> Step {
+    let mut description = format!("save a snapshot of {} (BGSAVE)", member.pod.name);
+    if !is_spare {
+        description = format!("{description}; {STAYS}");
+    }
+    without_undo(member.poll(description, operations::SAVE_CANDIDATE.with(&[need.word()])))
 }
 
 /// Without `CONFIG`, `appendonly` cannot be enabled. The file is then written after the last write.

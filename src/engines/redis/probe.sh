@@ -34,9 +34,11 @@ case $answer in *rdb_last_load_keys_loaded:0*)
   find_older_directory "$directory" "$first_start" dump.rdb appendonlydir appendonly.aof
   if [ -n "$older_directory" ]; then printf '== older-directory\n%s\n' "$older_directory"; fi ;;
 esac
+if [ -e "$state.paused" ]; then printf '== paused\nyes\n'; fi
+if [ -e "$state.outdated" ]; then printf '== outdated\nyes\n'; fi
+if [ -r "$state.saved" ] && read -r last_snapshot <"$state.saved"; then printf '== last-snapshot\n%s\n' "$last_snapshot"; fi
 if [ -z "$config" ]; then
   printf '== without-config\nyes\n'
-  if [ -e "$state.paused" ]; then printf '== paused\nyes\n'; fi
   if value=$(configured save); then print_setting save "$value"; fi
   if value=$(configured replica-announce-ip slave-announce-ip); then print_setting announced "$value"; fi
   print_setting dbfilename "$(configured dbfilename || echo dump.rdb)"

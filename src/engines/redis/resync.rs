@@ -54,7 +54,7 @@ pub(super) fn addition(answers: &ProbeAnswers<'_>, request: &AdditionRequest<'_>
         return Addition::new(OldVolume::CatchesUp);
     }
     if is_cluster(&probed_pods) {
-        return super::cluster_addition::addition(&probed_pods, request);
+        return super::cluster_addition::addition(answers, &probed_pods, request);
     }
     if !request.reuses_volume {
         return Addition::by_template();

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::info::{Info, parts};
+use super::last_snapshot::LastSnapshot;
 use super::modules::BundledModules;
 use super::nodes::Nodes;
 use super::probe;
@@ -78,8 +79,14 @@ pub(super) struct Server {
     pub(super) bundled_modules: BundledModules,
     /// Whether the scripts can use the command `CONFIG`, perhaps under another name.
     pub(super) has_config: bool,
-    /// Whether `fence.sh` has paused its writes, because it has no `CONFIG`.
+    /// Whether a run has paused its writes with `CLIENT PAUSE`.
     pub(super) is_paused: bool,
+    /// Set while a run has stopped its writes, so that it can save them before its pod ends.
+    pub(super) last_snapshot: Option<LastSnapshot>,
+    /// The changes that its snapshot lacks.
+    pub(super) unsaved_changes: Option<u64>,
+    /// Whether a run has stopped its writes, because it has started without its last ones.
+    pub(super) is_outdated: bool,
     /// Number of keys in all databases.
     pub(super) keys: Known<u64>,
     /// Number of keys without an expiry that a run has recorded on its volume before a stop.
@@ -268,6 +275,9 @@ impl Server {
             bundled_modules: BundledModules::of(parts),
             has_config: !parts.contains_key("without-config"),
             is_paused: parts.contains_key("paused"),
+            last_snapshot: LastSnapshot::of(parts),
+            unsaved_changes: persistence.number("rdb_changes_since_last_save"),
+            is_outdated: parts.contains_key("outdated"),
             snapshot: snapshot_path(parts),
             older_directory: parts
                 .get("older-directory")

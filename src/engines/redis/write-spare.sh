@@ -11,27 +11,11 @@ give_up() {
   if [ -d "$kept" ]; then set -- "$1; files that the server had not loaded are now in $kept"; fi
   ok "warning: a start with another appendonly may not have found the data: $1"
 }
-info_field() { cli INFO "$1" | tr -d '\r' | values_of "$2:"; }
-# A full volume would stop the writes. $1 is the estimated size of the new files.
-require_room() {
-  needed_kib=$(($1 / 1024 + 1))
-  if [ "$need" = optional ]; then needed_kib=$((needed_kib * 2)); fi
-  free_kib=$(df -Pk "$directory" | { read -r _ && read -r _ _ _ available _ && echo "$available"; }) || return 0
-  [ "$free_kib" -gt "$needed_kib" ] || give_up "a spare file needs $needed_kib KiB, and $directory has $free_kib KiB free"
-}
 # Writes can double the memory of a server while its child process saves.
 may_exceed_memory_limit() {
   limit_bytes=$(cat /sys/fs/cgroup/memory.max || cat /sys/fs/cgroup/memory/memory.limit_in_bytes) || return 1
   resident_bytes=$(info_field memory used_memory_rss)
   [ "$limit_bytes" != max ] && [ $((${resident_bytes:-0} * 2)) -gt "$limit_bytes" ]
-}
-send() {
-  reply=$(cli "$1")
-  case $reply in
-    *started* | *scheduled*) ;;
-    *'in progress'* | *'child process'*) again "$reply" ;;
-    *) give_up "$1: $reply" ;;
-  esac
 }
 # The server forks for its own snapshot anyway, so only the volume is checked.
 start_spare_aof() {
@@ -42,7 +26,7 @@ start_spare_aof() {
   require_room $((${data_bytes:-0} * 2))
   echo "$run_id" >"$aof_mark" || give_up "cannot write to $directory"
   if [ -z "$config" ]; then
-    send BGREWRITEAOF
+    start_child BGREWRITEAOF
   else
     (set_setting appendonly yes) 3>&2 || give_up "appendonly cannot be enabled"
   fi
@@ -60,15 +44,15 @@ start_spare_snapshot() {
   require_room "${data_bytes:-0}"
   # The snapshot of a shutdown needs no child process.
   if [ "$need" = optional ] && may_exceed_memory_limit 2>/dev/null; then return; fi
-  send BGSAVE
+  start_child BGSAVE
 }
 
 find_data_files
 if [ ! -e "$started" ]; then
   case $kind:$appendonly in
     aof:no) start_spare_aof ;;
-    snapshot:yes) if [ -e "$aof_mark" ]; then send BGSAVE; else start_spare_snapshot; fi ;;
-    snapshot:no) send BGSAVE ;;
+    snapshot:yes) if [ -e "$aof_mark" ]; then start_child BGSAVE; else start_spare_snapshot; fi ;;
+    snapshot:no) start_child BGSAVE ;;
   esac
   : >"$started"
 fi

@@ -21,11 +21,12 @@ use crate::plan::{
 };
 use crate::planner::{self, Action, Migrate, Promote, Restart, Situation, adopt, debug, drain};
 
-const STAGES: [DowntimeStage; 13] = [
+const STAGES: [DowntimeStage; 14] = [
     DowntimeStage::SaveSettings,
     DowntimeStage::Prepare,
     DowntimeStage::Drain,
     DowntimeStage::PausePoolers,
+    DowntimeStage::SaveData,
     DowntimeStage::Stop,
     DowntimeStage::WhileDown,
     DowntimeStage::Start,

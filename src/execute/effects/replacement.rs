@@ -277,7 +277,7 @@ impl Replacement<'_> {
         if self.if_not_held != IfNotHeld::Evict {
             self.hold.pods().delete(pod.name(), pod.uid()).await?;
         } else if !cluster
-            .evict(namespace, pod.name(), pod.uid(), RequestMode::Apply)
+            .evict(namespace, pod.name(), pod.uid(), None, RequestMode::Apply)
             .await?
         {
             return Ok(StageProgress::Waiting(text!(

@@ -191,6 +191,7 @@ impl<'a> LiveCluster<'a> {
                 Ok(migrate::delete_volume(self.bindings(), volume, *orphaned).await?)
             }
             Effect::Evict { pod } => self.evict(pod).await,
+            Effect::TestEviction { pod } => self.request_eviction(pod, RequestMode::DryRun).await,
             Effect::Resize(effect) => {
                 require_done(Box::pin(resize::advance(cluster, self.plan, effect, mode)).await?)
             }
@@ -272,6 +273,7 @@ impl ExecutionTarget for LiveCluster<'_> {
 
     async fn observe_while_waiting(&self, reads: RequiredReads) -> Result<Snapshot, ClusterError> {
         let snapshot = self.observe(reads).await?;
+        self.note_earlier_evictions(&snapshot);
         Box::pin(self.shut_down_evicted(&snapshot)).await;
         Ok(snapshot)
     }

@@ -13,7 +13,7 @@ use crate::execute::effects::statefulset;
 use crate::execute::evictions::Eviction;
 use crate::execute::target::{ExecutionTarget, SendError};
 use crate::model::{ContainerName, Pod, PodName, Probe, Snapshot, Workload};
-use crate::plan::{ObjectRef, RequiredReads};
+use crate::plan::{Effect, ObjectRef, RequiredReads, Step};
 
 /// Short, because the command is repeated, and the node may have failed.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(3);
@@ -80,29 +80,66 @@ impl LiveCluster<'_> {
         }))
         .await?;
 
-        let namespace = &self.plan.workload.namespace;
-        let is_evicted = self
-            .cluster
-            .evict(namespace, &pod.name, pod.uid.as_str(), RequestMode::Apply)
-            .await?;
-        if !is_evicted {
-            return Err(SendError::RetryLater(
-                "a PDB does not allow the eviction now".into(),
-            ));
-        }
+        self.request_eviction(&pod, RequestMode::Apply).await?;
 
         if let Some(set) = snapshot
             .workloads
             .iter()
             .find(|set| set.ordinal_of(&pod.name).is_some())
         {
-            self.evictions.borrow_mut().push(Eviction::begin(
-                pod,
-                Duration::from_secs(set.grace_seconds().into()),
-            ));
+            let seconds = self.longer_grace(&pod).unwrap_or(set.grace_seconds());
+            let grace = Duration::from_secs(seconds.into());
+            self.evictions
+                .borrow_mut()
+                .push(Eviction::begin(pod, grace));
             self.shut_down_evicted(&snapshot).await;
         }
         Ok(())
+    }
+
+    pub(super) async fn request_eviction(
+        &self,
+        pod: &ObjectRef,
+        mode: RequestMode,
+    ) -> Result<(), SendError> {
+        let namespace = &self.plan.workload.namespace;
+        let (uid, grace) = (pod.uid.as_str(), self.longer_grace(pod));
+        if self
+            .cluster
+            .evict(namespace, &pod.name, uid, grace, mode)
+            .await?
+        {
+            return Ok(());
+        }
+        Err(SendError::RetryLater(
+            "a PDB does not allow the eviction now".into(),
+        ))
+    }
+
+    /// The value comes from a journal, and 0 would delete the pod without waiting for its server.
+    fn longer_grace(&self, pod: &ObjectRef) -> Option<u32> {
+        let stopped = self.plan.stopped.as_ref()?;
+        let seconds = stopped.grace_seconds.filter(|seconds| *seconds > 1)?;
+        (stopped.name.as_str() == pod.name).then_some(seconds)
+    }
+
+    /// Finds a pod that an earlier process of this run has evicted. Its server may still wait for
+    /// the command that makes it stop cleanly.
+    pub(super) fn note_earlier_evictions(&self, snapshot: &Snapshot) {
+        for (_, pod) in collect::members(snapshot) {
+            let planned = ObjectRef::of(&pod.meta);
+            let is_own =
+                |step: &Step| matches!(&step.effect, Effect::Evict { pod } if *pod == planned);
+            let mut evictions = self.evictions.borrow_mut();
+            if let Some(seconds) = pod.deletion_grace_seconds
+                && !pod.is_held_down()
+                && self.plan.steps().any(is_own)
+                && !evictions.iter().any(|known| known.is_of(pod))
+            {
+                let grace = Duration::from_secs(seconds.unsigned_abs());
+                evictions.push(Eviction::begin(planned, grace));
+            }
+        }
     }
 
     /// Treats the terminating pod of a member like one that this run has evicted.

@@ -384,7 +384,7 @@ impl Sender<'_> {
             },
             Request::Evict { name, uid } => {
                 // A PDB that does not allow the eviction now only makes the step wait.
-                cluster.evict(namespace, name, uid, DryRun).await?;
+                cluster.evict(namespace, name, uid, None, DryRun).await?;
                 Ok(())
             }
             Request::SetAside { claim, volume } => {

@@ -409,7 +409,7 @@ impl<'a> Needs<'a> {
                 self.command();
             }
             Effect::DeleteHelperPod { helper, .. } => self.delete(Kind::Pod, helper),
-            Effect::Wait { .. } | Effect::FormerTaint { .. } => {}
+            Effect::Wait { .. } | Effect::TestEviction { .. } | Effect::FormerTaint { .. } => {}
         }
     }
 

@@ -198,7 +198,8 @@ fn first_stop(plan: &Plan) -> Option<usize> {
         .steps()
         .position(|step| matches!(step.effect, Effect::Evict { .. } | Effect::DeletePod { .. }));
     let pause = plan.downtime().map(|steps| *steps.start());
-    [drain, deletion, pause].into_iter().flatten().min()
+    let stops = [drain, plan.save_step(), deletion, pause];
+    stops.into_iter().flatten().min()
 }
 
 /// The step before which the executor repeats the preflight: the last one at which the run can end

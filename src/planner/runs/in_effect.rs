@@ -256,8 +256,12 @@ impl<'a> InEffect<'a> {
         if self.lost_node().is_some() || self.way_back() == Some(WayBack::BehindReplica) {
             return true;
         }
-        // Otherwise the run itself ends the outage, and loses nothing.
-        self.paused_writes().is_none() && !run.plan.ends_outage() && self.awaited_claim().is_none()
+        // Otherwise the run itself ends the outage, and loses nothing. The pause for a save ends
+        // with its server, so it is not what keeps a failed primary down.
+        let only_saves = run.plan.save_step().is_some() && !run.holds_primary();
+        (self.paused_writes().is_none() || only_saves)
+            && !run.plan.ends_outage()
+            && self.awaited_claim().is_none()
     }
 
     /// Whether the run has stopped, fenced or promoted a member, or keeps one down.

@@ -176,6 +176,7 @@ fn validate_effect(plan: &Plan, effect: &Effect) -> Result<(), String> {
         | Effect::Cordon { .. }
         | Effect::OutOfService { .. }
         | Effect::Evict { .. }
+        | Effect::TestEviction { .. }
         | Effect::Hold { .. }
         | Effect::Release { .. }
         | Effect::Wait { .. } => true,

@@ -124,9 +124,11 @@ fn reverse(
         let Some(mut reversed) = step.reversed() else {
             continue;
         };
-        // `kubectl apply` may have restored the replicas already, and a drain ends with its pod.
-        let is_drain = run.plan.first_step_of(DowntimeStage::Drain) == Some(index);
-        reversed.when = if is_drain || matches!(step.effect, Effect::SetReplicas { .. }) {
+        // `kubectl apply` may have restored the replicas already. A drain, and the pause for a
+        // save, end with their pod.
+        let drain = run.plan.first_step_of(DowntimeStage::Drain);
+        let ends_with_pod = [drain, run.plan.save_step()].contains(&Some(index));
+        reversed.when = if ends_with_pod || matches!(step.effect, Effect::SetReplicas { .. }) {
             When::UnlessApplied
         } else {
             when

@@ -88,7 +88,10 @@ impl Runner<'_> {
         if let Some(warning) = super::debug::held_warning(run) {
             self.context.ui.warn(&warning);
         }
-        if matches!(stop, StopReason::Interrupted { .. }) && run.has_resumed_writes() {
+        if matches!(stop, StopReason::Interrupted { .. })
+            && run.has_resumed_writes()
+            && run.has_ended_downtime()
+        {
             self.context.ui.status("the pause of writes has ended");
         }
         if run.plan.is_recreation()

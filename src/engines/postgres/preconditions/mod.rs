@@ -6,11 +6,12 @@
 //! commits      no commit depends on a delayed standby, which reconnects only after its delay
 //! replay       queries that block it are ended before the pause
 //! statements   long and prepared transactions are announced
-//! unlogged     a promotion empties these tables, and so does a kill
+//! unlogged     a promotion empties these tables, and so does a stop that is not clean
 //! checkpoint   a step, unless the method has its own: `next-start.sh`, and Patroni
 //! ```
 
 mod probe;
+mod unlogged;
 
 use std::cmp::Reverse;
 
@@ -23,7 +24,7 @@ use super::{archive_before_stop, operations};
 use crate::engine_api::replication::{Responding, describe_untested_logins};
 use crate::engine_api::{Maintenance, MemberServer, ProbeAnswers, Promotion, StopRequest};
 use crate::model::{Objection, PodName, Rule, SyncState, Topology};
-use crate::phrase::{Text, few, text};
+use crate::phrase::{Text, text};
 use crate::plan::{Returns, Step, Timeout, Undo};
 
 /// Open transactions of at least this age are announced.
@@ -145,6 +146,10 @@ pub(in crate::engines) fn maintenance(
     {
         planned.flush = checkpoint(&member, server);
         planned.before.extend(planned.flush.clone());
+        // An exchange has the objections of a switchover.
+        if !server.in_recovery && stop.returns != Returns::Exchanged {
+            unlogged::keep_tables(answers, probed.pod, &member, stop.returns, &mut planned);
+        }
     }
     let slot = server.settings.primary_slot_name.as_deref();
     planned.may_fall_behind = server.in_recovery
@@ -174,17 +179,8 @@ pub(in crate::engines) fn stop_notes(answers: &ProbeAnswers<'_>, pod: &PodName) 
     }
 
     notes.extend(untested_logins_note(answers, &probed_pods));
-    let tables = match probe::unlogged_tables(answers, pod.as_str()) {
-        Ok(tables) if tables.is_empty() => return notes,
-        Ok(tables) => few(&tables),
-        Err(why) => format!("unknown ({why})"),
-    };
-    notes.push(
-        text!(
-            "if {pod} is killed after its grace period, its unlogged tables are emptied: {tables}"
-        )
-        .essential(),
-    );
+    let probed = probed_pods.named(pod.as_str());
+    notes.extend(probed.and_then(|probed| unlogged::note(answers, probed.pod)));
     notes
 }
 

@@ -11,6 +11,8 @@ const SCRIPT: &str = concat!(
     include_str!("../../env_or_file.sh"),
     include_str!("../server.sh"),
     include_str!("../require-login.sh"),
+    include_str!("../../pass-stop-signal.sh"),
+    include_str!("stop-signal.sh"),
     include_str!("test-login.sh"),
     include_str!("../promotion/list-unlogged-tables.sh")
 );
@@ -53,8 +55,31 @@ pub(super) fn unlogged_tables(
     pod: &str,
 ) -> Result<Vec<String>, String> {
     let text = output(answers, pod).transpose()?.unwrap_or_default();
-    let tables = text.lines().skip(1).filter(|line| *line != "end");
+    let tables = text.lines().skip(2).filter(|line| *line != "end");
     Ok(tables.map(name_or_quote).collect())
+}
+
+/// How a server learns that its pod stops.
+pub(super) enum StopSignal {
+    /// It is process 1, or that passes signals on and waits for it.
+    Direct,
+    /// Its shell ignores the signal, and waits for it.
+    ThroughPlugin,
+    /// With the name of its parent, if that is known.
+    Unknown(Option<String>),
+}
+
+/// Only a primary with unlogged tables reports it.
+pub(super) fn stop_signal(answers: &ProbeAnswers<'_>, pod: &str) -> StopSignal {
+    let text = output(answers, pod).and_then(Result::ok);
+    match text
+        .and_then(|text| text.lines().nth(1))
+        .unwrap_or_default()
+    {
+        "stop direct" => StopSignal::Direct,
+        "stop shell" => StopSignal::ThroughPlugin,
+        line => StopSignal::Unknown(line.strip_prefix("stop other ").map(name_or_quote)),
+    }
 }
 
 fn output<'a>(answers: &ProbeAnswers<'a>, name: &str) -> Option<Result<&'a str, String>> {

@@ -1,5 +1,6 @@
 # Tests the login for replication by a new connection: an open one outlasts its password, its access rule and its certificate.
-# Prints "login works", "login unused", "login untested", or "login rejected" and the error. On a primary, the list of unlogged tables follows.
+# Prints "login works", "login unused", "login untested", or "login rejected" and the error.
+# On a primary with unlogged tables, the way in which it stops and the list of those tables follow.
 read_role() {
   role=$(login_psql -c "SELECT CASE WHEN NOT pg_is_in_recovery() THEN 'primary'
     WHEN EXISTS (SELECT FROM pg_stat_wal_receiver WHERE status = 'streaming') THEN 'streaming' END")
@@ -68,3 +69,4 @@ case $role in
   *) echo 'login unused' ;;
 esac
 if [ "$role" != primary ] || ! may_have_unlogged_tables; then echo end && exit; fi
+print_way_to_stop

@@ -1,6 +1,7 @@
 //! What the clients of Redis and Valkey find, and the cures.
 
 use super::CLIENT;
+use super::operations::{CHANGE, DATA_FILES, SNAPSHOTS, WRITES};
 use crate::engine_api::clients::{Clients, Cure, Listener, Opening, Trouble};
 use crate::engine_api::operation::Parameter::{self, Name, Number, Optional};
 use crate::engine_api::repair::{RESET_PASSWORD, Repair, Streams};
@@ -42,6 +43,27 @@ pub(crate) const ACCEPT_PASSWORD: Repair = Repair {
         ],
     )
 };
+
+pub(super) const ALLOW_WRITES: Repair = Repair::new(
+    "allow-writes",
+    &[],
+    &[
+        ACCOUNTS,
+        CLIENT,
+        CHANGE,
+        WRITES,
+        DATA_FILES,
+        SNAPSHOTS,
+        include_str!("allow-writes.sh"),
+    ],
+);
+
+/// The run ID of the server that has started without those writes.
+pub(super) const LOAD_LAST_WRITES: Repair = Repair::new(
+    "load-last-writes",
+    &[Name],
+    &[include_str!("load-last-writes.sh")],
+);
 
 const DISCONNECT_CLIENTS: Repair = Repair::new(
     "disconnect-clients",
@@ -109,6 +131,7 @@ pub(super) const CLIENTS: Clients = Clients {
     probe: &[ACCOUNTS, CLIENT, include_str!("probe.sh")],
     repairs: &[
         ACCEPT_PASSWORD,
+        ALLOW_WRITES,
         DISCONNECT_CLIENTS,
         DUMP_WITHOUT_DISK,
         END_PROTECTED_MODE,
@@ -124,8 +147,7 @@ pub(super) const CLIENTS: Clients = Clients {
         SAVE_SNAPSHOT,
         SET_MAXMEMORY,
     ],
-    // Its data has no passwords.
-    stopped_repairs: &[],
+    stopped_repairs: &[LOAD_LAST_WRITES],
     cure,
     listener: Some(Listener {
         default_port: 6379,

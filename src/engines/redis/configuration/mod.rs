@@ -1,6 +1,9 @@
 //! The settings, users and modules of a server. None of them replicates.
 //! <https://github.com/redis/redis/issues/6738>
 
+mod new_node;
+
+pub(super) use self::new_node::NewNode;
 use super::{CLIENT, operations, probe};
 use crate::engine_api::configuration::{Configurator, MemoryKeeper};
 use crate::model::{ContainerName, Workload};

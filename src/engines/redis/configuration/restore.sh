@@ -18,7 +18,10 @@ would_overwrite_newer_aof() { has_line "$records" 'setting:appendonly "yes"' && 
 # A replica gets its keys from its master.
 case $(replication_info) in
   *role:slave*) ;;
-  *) if lacks_keys || would_overwrite_newer_aof; then keep_ignored_files; fi ;;
+  *)
+    # For `after-start.sh`, which fails the run.
+    if would_overwrite_newer_aof; then : >"$state.older-data"; fi
+    if lacks_keys || [ -e "$state.older-data" ]; then keep_ignored_files; fi ;;
 esac
 
 overruled='' rejected=''

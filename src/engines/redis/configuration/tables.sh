@@ -216,7 +216,8 @@ locate_entry() {
   if has_line "$expected" "$1 $2"; then return; fi
   case "$1 $2" in
     # The temporary values of a run must not spread.
-    'setting:min-replicas-to-write "10000"' | 'setting:min-replicas-max-lag "99999"' | 'setting:save "2000000000 2000000000"') place=template ;;
+    'setting:min-replicas-to-write "10000"' | 'setting:min-replicas-max-lag "99999"') place=template ;;
+    'setting:save "2000000000 2000000000"' | 'setting:shutdown-on-sigterm "nosave force"') place=template ;;
     user:*) place=memory ;;
     # The defaults of a module are unknown.
     *) if has_entry "$expected" "$1" && ! is_fixed "${1#*:}"; then place=memory; fi ;;

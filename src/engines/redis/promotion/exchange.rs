@@ -4,7 +4,7 @@
 //! ```text
 //! before   the candidate writes each kind of file that the master may read
 //! fence    the master refuses writes until the replicas have all; the candidate saves a snapshot,
-//!          if the master needs one
+//!          if the master needs one; a master that has only snapshots saves one for the undo
 //! promote  a configuration file on the candidate's volume no longer names a master
 //! after    the replicas find the master under its old name, and resync by themselves
 //! ```
@@ -21,9 +21,10 @@ use crate::engine_api::promotion::wait_until;
 use crate::engine_api::{
     ExchangeDetails, FailoverByExchangeDetails, MemberServer, Promotion, PromotionRequest, Takeover,
 };
+use crate::engines::redis::last_snapshot::save_before_stop;
 use crate::engines::redis::persistence::{
-    ModeChange, Spare, check_keys, count_keys, drop_spare, mode_change, new_path_risk,
-    prepare_files, save_at_shutdown, save_snapshot, write_missing_aof, write_snapshot,
+    ModeChange, Need, Spare, check_keys, count_keys, drop_spare, mode_change, new_path_risk,
+    prepare_files, save_candidate, save_snapshot, write_missing_aof, write_snapshot,
     write_spare_aof,
 };
 use crate::engines::redis::server::{NextStart, Server};
@@ -31,9 +32,6 @@ use crate::engines::redis::{consumers, operations};
 use crate::model::{Known, Objection, Rule};
 use crate::phrase::text;
 use crate::plan::{AppliedWhen, Effect, Reversal, Step, Summary, Undo};
-
-/// A low estimate of the speed at which a server saves a snapshot.
-const SAVED_BYTES_PER_SECOND: u64 = 10 << 20;
 
 pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion<ExchangeDetails> {
     let request = switchover.request;
@@ -51,9 +49,9 @@ pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion<ExchangeDetai
     before.extend(files.before);
     let mut after = follow(request);
     after.extend(check_keys(from, master, files.spare));
-    let mut fence = vec![stop_writes(switchover)];
+    let mut fence = vec![stop_writes(switchover), count_keys(to)];
     fence.extend(files.in_pause);
-    fence.push(count_keys(to));
+    fence.extend(save_for_undo(from, master));
     if has_config_on_volume(request, from, master) {
         fence.push(configure_as_replica(from, candidate));
     }
@@ -74,13 +72,7 @@ pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion<ExchangeDetai
         promote: vec![hand_over(request, candidate)],
         details: ExchangeDetails {
             way_back_note: None,
-            restart_risk: (master.persists != Known::Value(true)).then(|| {
-                format!(
-                    "{} saves no data: it would restart empty, and its replicas would resync from \
-                     it",
-                    from.pod.name
-                )
-            }),
+            restart_risk: restart_risk(from, master),
             may_stop: vec![
                 is_fenced(from),
                 all_caught_up(from, switchover.members().map(|(_, server)| server)),
@@ -92,6 +84,30 @@ pub(super) fn switchover(switchover: &Switchover<'_>) -> Promotion<ExchangeDetai
         after,
         ..Promotion::default()
     }
+}
+
+/// An undo starts the master with its own files, and its replicas then resync from it.
+fn save_for_undo(member: &MemberServer, master: &Server) -> Option<Step> {
+    if master.has_aof || restart_risk(member, master).is_some() {
+        return None;
+    }
+    let last = save_before_stop(member, master, Need::Required);
+    let undo = Undo::by(last.continue_writes, AppliedWhen::Idempotent, Vec::new());
+    Some(Step::idempotent(last.save, undo, last.timeout))
+}
+
+fn restart_risk(member: &MemberServer, master: &Server) -> Option<String> {
+    let start = if master.persists != Known::Value(true) {
+        "saves no data: it would restart empty"
+    } else if !master.has_aof && master.failed_to_write.is_some() {
+        "cannot save its data: it would restart without its last writes"
+    } else {
+        return None;
+    };
+    Some(format!(
+        "{} {start}, and its replicas would resync from it",
+        member.pod.name
+    ))
 }
 
 /// The settings of the failed master are unknown, so the candidate writes both kinds of files.
@@ -155,18 +171,16 @@ impl Files {
             spare: Spare::Current,
         };
 
-        if !master.has_aof || (may_change && !can_save_at_shutdown(switchover)) {
-            files.in_pause.push(save_snapshot(to));
+        if !master.has_aof {
+            files
+                .in_pause
+                .push(save_candidate(to, Need::Required, false));
         } else if may_change {
             files.before.push(Step {
                 undo: drop_spare(to),
                 ..write_snapshot(to, change.need())
             });
-            let undo = Undo::not_needed("the undo of the snapshot restores the save points");
-            files.before.push(Step {
-                undo,
-                ..save_at_shutdown(to)
-            });
+            files.in_pause.push(save_candidate(to, change.need(), true));
         } else if !master.has_save_points || !candidate.has_save_points {
             files.spare = Spare::Older;
         }
@@ -185,13 +199,6 @@ impl Files {
         }
         files
     }
-}
-
-/// Whether the candidate can save a snapshot before the kubelet kills it.
-fn can_save_at_shutdown(switchover: &Switchover<'_>) -> bool {
-    let candidate = switchover.candidate;
-    let limit = u64::from(switchover.request.workload.grace_seconds()) * SAVED_BYTES_PER_SECOND;
-    candidate.has_config && candidate.memory_used.is_some_and(|used| used <= limit)
 }
 
 fn check_next_path(switchover: &Switchover<'_>) -> Option<Objection> {

@@ -3,18 +3,7 @@
 # $awaited_replicas, have acknowledged the last write.
 required_replicas=$1 awaited_replicas=${2:-0}
 
-if [ -n "$config" ]; then
-  set_setting min-replicas-to-write "$required_replicas"
-  # With a maximum lag of 0, the server ignores that setting. unfence.sh recognises this value.
-  case $(setting min-replicas-max-lag) in
-    0) set_setting min-replicas-max-lag 99999 ;;
-    '' | *[!0-9]*) again "min-replicas-max-lag is unknown" ;;
-  esac
-else
-  # The pause lasts for a year. INFO does not report it, so the probe reads this file.
-  expect_ok CLIENT PAUSE 31536000000 WRITE
-  : >"$state.paused"
-fi
+if [ -n "$config" ]; then raise_min_replicas "$required_replicas"; else pause_clients || failed "CLIENT PAUSE: $reply"; fi
 fenced_at=$(replication_info | values_of master_repl_offset:)
 if [ -z "$fenced_at" ]; then again "its offset is unknown"; fi
 # A replica acknowledges once a second, unless a client waits for its own command. If this is not permitted, the pause is only longer.

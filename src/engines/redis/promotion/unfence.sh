@@ -7,20 +7,9 @@ if [ -n "$master_host" ]; then
   cli CLIENT KILL TYPE normal SKIPME yes
 fi
 if [ -z "$config" ]; then
-  rm -f "$state.paused"
-  expect_ok CLIENT UNPAUSE
+  unpause_clients
   ok
 fi
-# Only the fence is replaced: $min_replicas may come from a forged journal, and an administrator may have set another value since.
-case $(setting min-replicas-max-lag) in
-  99999) set_setting min-replicas-max-lag 0 ;;
-  '' | *[!0-9]*) again "min-replicas-max-lag is unknown" ;;
-esac
-case $(setting min-replicas-to-write) in
-  10000) set_setting min-replicas-to-write "$min_replicas" ;;
-  '' | *[!0-9]*) again "min-replicas-to-write is unknown" ;;
-esac
-replace_temporary_value min-replicas-max-lag 99999
-replace_temporary_value min-replicas-to-write 10000
+restore_min_replicas "$min_replicas"
 if [ -n "$master_host" ]; then save_role; fi
 ok

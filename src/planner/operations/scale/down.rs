@@ -13,7 +13,7 @@ use crate::plan::{
     SetHas, Step, Summary, Timeout, Undo, UndoRules, When,
 };
 use crate::planner::parts::consumers::{self, NextLog};
-use crate::planner::parts::{clients, gitops, tables};
+use crate::planner::parts::{clients, downtime, gitops, last_save, tables};
 use crate::planner::{Refusal, Situation};
 
 /// Time on top of the grace period of a pod: detaching volumes, and delays of the control plane.
@@ -289,8 +289,10 @@ fn removal_phases(
     removal: Removal,
     to: u32,
 ) -> [Phase; 4] {
+    let is_data_kept = !request.delete_pvcs && !removal.drains_data && !row.claims.is_empty();
+    let last_save = downtime::last_save(situation, &row.pod).filter(|_| is_data_kept);
     let Removal {
-        before,
+        mut before,
         still_empty,
         removed_when,
         rejoined_when,
@@ -343,6 +345,17 @@ fn removal_phases(
         .extend(still_empty.map(|empty| Check::StillEmpty(Box::new(empty))));
     if request.delete_pvcs {
         scale.requires.push(kept);
+    }
+    if let Some(last) = &last_save {
+        // The checks of the removal must not fail only after the writes have stopped.
+        let description = format!("check that {} is safe to remove", row.pod);
+        before.push(Step {
+            when: When::UnlessApplied,
+            requires: scale.requires.clone(),
+            applied_when: scale.applied_when.clone(),
+            ..Step::wait(description, Vec::new(), scale.timeout)
+        });
+        before.push(last_save::save_before(situation, last, &mut scale));
     }
 
     let claims = if request.delete_pvcs {

@@ -201,6 +201,7 @@ fn add_notes(plan: &mut Plan, orphans: &Orphans<'_>, fate: Fate, addition: &Addi
             Fate::SetAside | Fate::Absent => {}
         }
     }
+    plan.caveats.extend_from_slice(&addition.caveats);
     if fate == Fate::SetAside {
         plan.notes.push(orphans.set_aside_note());
     }

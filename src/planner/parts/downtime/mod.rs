@@ -5,6 +5,7 @@
 //! Prepare          the engine's steps while the member serves: a checkpoint, a snapshot
 //! Drain            the engine takes the member out of service
 //! PausePoolers     clients of PgBouncer wait from here on
+//! SaveData         a server that has writes only in memory stops them, and saves
 //! Stop             the pod ends
 //! WhileDown        the work of the command: nothing, other volumes, a promotion, a shell
 //! Start            the server runs in a new pod
@@ -30,20 +31,23 @@ use super::configuration::Settings;
 use super::consumers::{self, NextLog};
 use super::crash_loop::is_server_down;
 use super::draft::Draft;
-use super::early_route;
 use super::pooler::PoolerPause;
+use super::{early_route, last_save};
 use crate::analyze::facts::PodState;
-use crate::engine_api::{Maintenance, StopRequest};
+use crate::engine_api::{LastSave, Maintenance, StopRequest};
 use crate::model::{Objection, PodName, Role};
 use crate::plan::{
     AppliedWhen, Check, DowntimeStage, EarlyRoute, Effect, NextNode, ObjectRef, Omission,
-    OnFailure, Phase, Plan, PodIs, Returns, SafeTo, SetHas, Step, StoppedMember, Timeout, Undo,
-    UndoRules, When,
+    OnFailure, Pause, Phase, Plan, PodIs, Returns, SafeTo, SetHas, Step, StoppedMember, Timeout,
+    Undo, UndoRules, When,
 };
 use crate::planner::Situation;
 
 /// The timeout for a member to become safe to stop.
 pub(crate) const SAFE_TIMEOUT: Timeout = Timeout::seconds(300);
+
+/// The same once clients wait for the save of the member. The undo then lets them continue.
+const PAUSED_EVICTION_TIMEOUT: Timeout = Timeout::seconds(30);
 
 /// The part of a downtime that differs between commands, in the order of the run.
 #[derive(Default)]
@@ -94,6 +98,7 @@ pub(crate) fn stopped(
         is_working: is_working(situation, name),
         returns,
         next_node: NextNode::Any,
+        grace_seconds: None,
         omitted: BTreeMap::new(),
     }
 }
@@ -107,6 +112,12 @@ pub(crate) fn is_working(situation: &Situation<'_>, member: &PodName) -> bool {
 /// The engine's reasons against a restart of a working member.
 pub(crate) fn objections(situation: &Situation<'_>, member: &PodName) -> Vec<Objection> {
     ask_engine(situation, member, Returns::Unchanged).objections
+}
+
+/// How a member that stops for good saves the writes that it has only in memory.
+pub(crate) fn last_save(situation: &Situation<'_>, member: &PodName) -> Option<LastSave> {
+    let save = ask_engine(situation, member, Returns::Later).save;
+    save.filter(|_| !is_server_down(situation, member))
 }
 
 fn ask_engine(situation: &Situation<'_>, member: &PodName, returns: Returns) -> Maintenance {
@@ -134,6 +145,10 @@ impl<'s> Downtime<'s> {
         let mut maintenance = ask_engine(situation, name, member.returns);
         if !member.is_working {
             maintenance = Maintenance {
+                // A server that responds has data to lose, even if its pod is not ready.
+                save: maintenance
+                    .save
+                    .filter(|_| !is_server_down(situation, name)),
                 reconnect: maintenance.reconnect,
                 clean_up: maintenance.clean_up,
                 ..Maintenance::default()
@@ -290,10 +305,21 @@ impl<'s> Downtime<'s> {
         }
 
         stages.draft.plan.stopped = Some(StoppedMember {
+            grace_seconds: self.longer_grace(),
             omitted: stages.omitted,
             ..self.member
         });
         stages.draft.finish()
+    }
+
+    fn longer_grace(&self) -> Option<u32> {
+        let own = self
+            .situation
+            .set_of(self.member.name.as_str())
+            .grace_seconds();
+        self.maintenance
+            .grace_seconds
+            .filter(|seconds| *seconds > own)
     }
 
     fn announce(&self, plan: &mut Plan) {
@@ -363,20 +389,56 @@ impl<'s> Downtime<'s> {
         stages.push(DowntimeStage::Prepare, phase(before));
     }
 
-    fn stop(&self, stages: &mut Stages, stop: Vec<Phase>) {
-        let rules = self.paused(Phase {
+    fn stop(&self, stages: &mut Stages, mut stop: Vec<Phase>) {
+        let rules = Phase {
             undo: UndoRules::default(),
             ..stop.first().cloned().unwrap_or_default()
-        });
-        stages.add_step(DowntimeStage::Drain, &rules, self.drain.clone());
+        };
+        let save = self.prepare_save(stages, &rules, &mut stop);
+
+        let paused = self.paused(rules);
+        stages.add_step(DowntimeStage::Drain, &paused, self.drain.clone());
         stages.add_step(
             DowntimeStage::PausePoolers,
-            &rules,
+            &paused,
             self.in_poolers(PoolerPause::pause),
         );
+        let why = if self.member.is_working {
+            Omission::NotNeeded
+        } else {
+            Omission::NotWorking
+        };
+        stages.add_step(DowntimeStage::SaveData, &saving(paused), save.ok_or(why));
 
         let stop = stop.into_iter().map(|phase| self.paused(phase));
         stages.add(DowntimeStage::Stop, stop, Omission::NotWorking);
+    }
+
+    /// Makes the first step of the `stop` depend on the save of the server, and returns the step of
+    /// that save.
+    fn prepare_save(&self, stages: &mut Stages, rules: &Phase, stop: &mut [Phase]) -> Option<Step> {
+        let last = self.maintenance.save.as_ref()?;
+        let phase = stop.first_mut()?;
+        *phase = saving(phase.clone());
+        let step = phase.steps.first_mut()?;
+        let save = last_save::save_before(self.situation, last, step);
+
+        if let Effect::Evict { pod } = &step.effect {
+            let unpaused = Phase {
+                outage: None,
+                pause: None,
+                ..rules.with([last_save::test_eviction(step, pod)])
+            };
+            stages.push(DowntimeStage::Prepare, unpaused);
+            // The same timeout also applies to a wait for the end of the pod.
+            let limit = if step.ensures.is_empty() {
+                PAUSED_EVICTION_TIMEOUT
+            } else {
+                Timeout::seconds(self.situation.pod_stop_seconds())
+            };
+            step.timeout = step.timeout.min(limit);
+        }
+        Some(save)
     }
 
     fn clean_up(&self, stages: &mut Stages, rules: &Phase) {
@@ -394,13 +456,18 @@ impl<'s> Downtime<'s> {
         }
     }
 
-    /// While poolers are paused, clients depend on the run, even if Kubernetes starts the member.
+    /// A pause that the run has begun, of poolers or for a save, lasts until the member serves,
+    /// even if Kubernetes starts it.
     fn paused(&self, phase: Phase) -> Phase {
-        if self.in_poolers(PoolerPause::pause).is_ok() {
+        if self.pauses_for_save() || self.in_poolers(PoolerPause::pause).is_ok() {
             phase.pausing_writes()
         } else {
             phase
         }
+    }
+
+    fn pauses_for_save(&self) -> bool {
+        self.maintenance.save.is_some() && self.member.returns == Returns::Unchanged
     }
 
     fn why_no_settings(&self) -> Omission {
@@ -414,6 +481,15 @@ impl<'s> Downtime<'s> {
                 Omission::NoUnsavedSettings
             }
         }
+    }
+}
+
+/// The rules from the save of a server until its pod ends. Only an undo ends its pause.
+fn saving(phase: Phase) -> Phase {
+    Phase {
+        pause: Some(Pause::Writes),
+        on_failure: OnFailure::RollBack,
+        ..phase
     }
 }
 

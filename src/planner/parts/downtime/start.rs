@@ -137,7 +137,7 @@ impl Downtime<'_> {
         stages.draft.ensure(start.is_reached, timeout);
 
         let resume = self.in_poolers(PoolerPause::resume);
-        let has_poolers = resume.is_ok();
+        let ends_own_pause = resume.is_ok() || self.pauses_for_save();
         stages.add_step(
             DowntimeStage::ResumePoolers,
             &serving.clone().pausing_writes(),
@@ -146,13 +146,13 @@ impl Downtime<'_> {
 
         // If writes need replicas, clients wait until those have reconnected.
         let committing = Check::Member(member.clone(), MemberIs::Committing);
-        let serves_early = self.route.is_ok() || has_poolers;
+        let serves_early = self.route.is_ok() || ends_own_pause;
         let mut reconnect = if serves_early && !start.has_rejoined.contains(&committing) {
             serving.with(self.maintenance.reconnect.clone())
         } else {
             down.with(self.maintenance.reconnect.clone())
         };
-        if has_poolers && !start.has_rejoined.is_empty() {
+        if ends_own_pause && !start.has_rejoined.is_empty() {
             let description = format!("wait for {member} and its replicas to be in sync");
             reconnect
                 .steps

@@ -161,7 +161,7 @@ impl World {
                 Some(_) | None => retry("the member has no new pod yet")?,
             },
             Effect::Release { member, .. } => self.release(number(member.as_str())),
-            Effect::Wait { .. } => {}
+            Effect::Wait { .. } | Effect::TestEviction { .. } => {}
             Effect::FormerTaint { .. } => unreachable!("no planner makes it"),
             Effect::Rebind(_) | Effect::Adopt(_) | Effect::Poolers { .. } => {
                 unreachable!("only the live tests exchange volumes, and have poolers")
