@@ -233,8 +233,8 @@ fn keep_data(probed_pods: &ProbedPods<'_>, stop: &StopRequest<'_>) -> Option<Mai
         maintenance.save = last_snapshot.map(|need| save_before_stop(&member, server, need));
     }
     if maintenance.save.is_some() && stop.returns.has_own_data() {
-        let step = lift_saved_fence(stop.member.workload, &member, server);
-        maintenance.verify.extend(step);
+        let unfence = lift_saved_fence(stop.member.workload, &member, server);
+        maintenance.verify.extend(unfence);
     }
 
     let is_current = if !can_save(probed, server) {

@@ -414,11 +414,16 @@ impl<'s> Downtime<'s> {
         stages.add(DowntimeStage::Stop, stop, Omission::NotWorking);
     }
 
-    /// Makes the first step of the `stop` depend on the save of the server, and returns the step of
+    /// Makes the first step of the stop depend on the save of the server, and returns the step of
     /// that save.
-    fn prepare_save(&self, stages: &mut Stages, rules: &Phase, stop: &mut [Phase]) -> Option<Step> {
+    fn prepare_save(
+        &self,
+        stages: &mut Stages,
+        rules: &Phase,
+        phases: &mut [Phase],
+    ) -> Option<Step> {
         let last = self.maintenance.save.as_ref()?;
-        let phase = stop.first_mut()?;
+        let phase = phases.first_mut()?;
         *phase = saving(phase.clone());
         let step = phase.steps.first_mut()?;
         let save = last_save::save_before(self.situation, last, step);
