@@ -153,6 +153,27 @@ fn undo(scene: &Scene) {
     scene.run(&["undo", "db", "--yes"]).expect_exit(0);
 }
 
+#[test]
+fn no_terminating_volume_loses_its_pvc() {
+    let terminate = |scene: &Scene, volume: &str| {
+        let deleted = json!({"deletionTimestamp": scene.now(), "finalizers": ["kubernetes.io/pv-protection"]});
+        scene.patch(volume, json!({"metadata": deleted}));
+    };
+    let scene = beside_released_volume();
+    adopt(&scene, "pv/old").expect_exit(0);
+    terminate(&scene, OLD);
+    let refused = scene.run(&["undo", "db", "--yes"]).expect_exit(4);
+    assert!(refused.contains("pv/old is terminating"), "{refused:?}");
+    assert_eq!(own_volume(&scene), OLD);
+
+    let scene = beside_released_volume();
+    let own = own_volume(&scene);
+    terminate(&scene, &own);
+    let refused = adopt(&scene, "pv/old");
+    assert!(refused.contains("must outlast its PVC"), "{refused:?}");
+    assert_eq!(own_volume(&scene), own);
+}
+
 fn own_volume(scene: &Scene) -> String {
     let claim = scene.object(CLAIM);
     format!(

@@ -319,6 +319,7 @@ impl<'a> Needs<'a> {
             Effect::DeleteClaim { claim } => self.delete(Kind::Pvc, &claim.name),
             Effect::SetAside { volumes, .. } => {
                 for BoundVolume { claim, volume } in volumes {
+                    self.add(Need::LastingVolume(volume));
                     self.set_aside(&claim.name, volume);
                     self.keeper(&claim.name, volume, Weight::Advisory);
                     self.delete(Kind::Pvc, &claim.name);
@@ -791,6 +792,7 @@ impl<'a> Needs<'a> {
                     self.delete(Kind::Pvc, &keeper_name(claim, &to.name));
                 }
                 if let Some(from) = from {
+                    self.add(Need::LastingVolume(from));
                     self.set_aside(claim, from);
                     self.keeper(claim, from, Weight::Advisory);
                 }
