@@ -243,6 +243,16 @@ fn remedies(
         .map(mend)
         .collect::<Option<_>>()
         .unwrap_or_default();
+    let is_tainted = |conflict: &Conflict<'_>| matches!(conflict, Conflict::Taint(_));
+    if ordinal.pinned_to().is_some() && !found.is_empty() && conflicts.iter().any(is_tainted) {
+        found.push(Remedy::new(
+            format!(
+                "if {name} is being removed, move {} with its data",
+                ordinal.name
+            ),
+            context.plugin(Request::Migrate(ordinal.name.clone())),
+        ));
+    }
     if conflicts.is_empty() {
         found.push(Remedy::new(
             format!("move other pods off {name}, or lower the requests in the template"),
