@@ -466,6 +466,7 @@ impl<'s, 'a> Causes<'s, 'a> {
         let cause = match finding.code {
             Code::ReplicaDisconnected | Code::LagHigh => self
                 .about(&(&ordinal.name).into(), REPLICATION)
+                .or_else(|| self.about(&(&ordinal.name).into(), &[Code::AddressesChanged]))
                 // A full sync needs a snapshot on the disk of the primary.
                 .or_else(|| {
                     self.about(

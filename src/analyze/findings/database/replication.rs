@@ -13,8 +13,8 @@ use crate::analyze::facts::leadership::{
 };
 use crate::analyze::{Criteria, names};
 use crate::model::{
-    Code, DATABASE_ANNOTATION, Finding, Form, Member, Request, Resource, Role, Severity, Topology,
-    Variant, Wording, Workload, is_at,
+    Code, Command, DATABASE_ANNOTATION, Finding, Form, Member, PodName, Request, Resource, Role,
+    Severity, Topology, Variant, Wording, Workload, is_at,
 };
 use crate::phrase;
 
@@ -128,16 +128,11 @@ impl ReplicationCheck<'_, '_> {
 
     /// Offers to keep each of the primaries, with the data that it has.
     fn with_choices(&self, finding: Finding, primaries: &[&Member]) -> Finding {
-        let set = self.database.first();
         let keep = |finding: Finding, Member { pod, unshared, .. }: &&Member| {
             let data = unshared
                 .as_ref()
                 .map_or_default(|data| format!(", which has {data}"));
-            let promote = set.plugin(Request::Promote {
-                database: set.workload.name(),
-                to: Some(pod.clone()),
-            });
-            finding.option(format!("keep {pod}{data}"), promote)
+            finding.option(format!("keep {pod}{data}"), self.repair_with(pod))
         };
         // The one that was promoted last comes first.
         let by_timeline = primaries
@@ -307,19 +302,18 @@ impl ReplicationCheck<'_, '_> {
                 .flatten()
                 .filter(|member| member.system_id != main[0].system_id)
             {
-                findings.push(
-                    Finding::new(
-                        Severity::Critical,
-                        Code::SeparateCluster,
-                        &member.pod,
-                        "is in a separate cluster",
-                    )
-                    .evidence(format!("another cluster ID than {names}{evidence}"))
-                    .why(
-                        "each cluster has its own data; either may have started empty, also the \
-                         larger one",
-                    ),
+                let finding = Finding::new(
+                    Severity::Critical,
+                    Code::SeparateCluster,
+                    &member.pod,
+                    "is in a separate cluster",
+                )
+                .evidence(format!("another cluster ID than {names}{evidence}"))
+                .why(
+                    "each cluster has its own data; either may have started empty, also the larger \
+                     one",
                 );
+                findings.push(self.with_choice_of_primary(finding, [main[0], member]));
             }
             return;
         }
@@ -365,6 +359,46 @@ impl ReplicationCheck<'_, '_> {
                     .why(self.with_grouping_hint("they cannot form one cluster")),
             );
         }
+    }
+
+    /// Adds the commands that keep one of two clusters, if each has a primary that no manager
+    /// controls.
+    fn with_choice_of_primary(&self, finding: Finding, members: [&Member; 2]) -> Finding {
+        let [Some(first), Some(second)] = members.map(|member| self.primary_of(member)) else {
+            return finding;
+        };
+        if !self.topology.has_manual_roles() {
+            return finding;
+        }
+        let mut finding = finding.option(
+            "find out which cluster has the data that clients need",
+            None,
+        );
+        for (kept, other) in [(first, second), (second, first)] {
+            let action = format!(
+                "if {} has it, keep that primary; {} is fenced, and its volume is kept",
+                kept.pod, other.pod
+            );
+            finding = finding.option(action, self.repair_with(&kept.pod));
+        }
+        finding
+    }
+
+    /// The only primary that has the cluster ID of a member.
+    fn primary_of(&self, member: &Member) -> Option<&Member> {
+        let has_same_id =
+            |primary: &&Member| member.system_id.is_some() && primary.system_id == member.system_id;
+        let mut own = self.topology.primaries().filter(has_same_id);
+        own.next().filter(|_| own.next().is_none())
+    }
+
+    /// The command that makes the other members replicate from this one.
+    fn repair_with(&self, primary: &PodName) -> Command {
+        let set = self.database.first();
+        set.plugin(Request::Promote {
+            database: set.workload.name(),
+            to: Some(primary.clone()),
+        })
     }
 
     /// The members of the cluster that has probably not started empty, and the evidence.
@@ -512,10 +546,9 @@ impl ReplicationCheck<'_, '_> {
 
     /// A replica that tries a name which leads to no pod, although the primary runs here.
     fn check_source_name(&self, member: &Member) -> Option<Finding> {
-        let (set, primary) = (
-            self.database.first(),
-            self.topology.primaries().exactly_one().ok()?,
-        );
+        let set = self.database.first();
+        let only = self.topology.primaries().exactly_one().ok();
+        let primary = only.or_else(|| self.primary_of(member))?;
         let source = member
             .source
             .as_ref()
@@ -543,6 +576,13 @@ impl ReplicationCheck<'_, '_> {
                     primary.pod
                 ),
                 None,
+            )
+            .option(
+                format!(
+                    "if only the server stores it, let it follow {}",
+                    primary.pod
+                ),
+                self.repair_with(&primary.pod),
             )
         })
     }
