@@ -1,6 +1,7 @@
 //! Reads a snapshot from a cluster: all kinds of objects concurrently, then queries to the
 //! databases. Unreadable resources become gaps.
 
+mod amounts;
 mod applied;
 mod clients;
 mod cures;
@@ -40,6 +41,7 @@ use crate::model::{
 use crate::phrase::{Text, kubectl, text};
 use crate::plan::{WorkloadRef, ask_for_nodes_role};
 use crate::wire::{self, Object};
+pub(crate) use amounts::measure_members;
 pub(crate) use applied::{read_whole_objects, try_results};
 pub(crate) use clients::Logins;
 pub use clients::RejectedLogins;

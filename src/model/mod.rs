@@ -1,6 +1,7 @@
 //! The domain model. No I/O and no client; nothing here depends on how an object is stored or
 //! transmitted.
 
+mod amount;
 mod apply;
 mod attachment;
 mod code;
@@ -28,6 +29,7 @@ mod quantity;
 mod recipient;
 mod related_objects;
 mod repinning;
+mod retained;
 mod revision;
 mod rows;
 mod rules;
@@ -45,6 +47,7 @@ mod topology;
 mod unreachable;
 mod workload;
 
+pub use amount::{AMOUNT_ANNOTATION, Amount, FileMark, Measurement, WrittenFile, WrittenPlaces};
 pub use apply::Applied;
 pub use attachment::{Attachment, CsiDriver, CsiNode};
 pub use code::{Code, Variant};
@@ -95,6 +98,9 @@ pub use related_objects::{
     Service, ServicePort, WRITES_ANNOTATION,
 };
 pub use repinning::Repinning;
+pub use retained::{
+    RETAINED_DATA_LABEL, RETAINED_LABEL, RetainedData, SUCCESSOR_LABEL, retained_for,
+};
 pub use revision::{ChangedField, LastChange, Revision, TemplateDifference, is_other_program};
 pub use rows::{RowComparison, RowCounts};
 pub use rules::{Allow, Rule};
@@ -109,10 +115,9 @@ pub use source::VolumeSource;
 pub use standalone::{STANDALONE_OWNER, standalone_claim, standalone_uid};
 pub use storage::{
     Claim, ClaimReference, DATA_SINCE_ANNOTATION, Expansion, FENCE_LABEL, KEEPER_LABEL, NodeTerm,
-    POSITION_ANNOTATION, PROVISIONED_BY, PVC_PROTECTION, RENAMED_FROM_ANNOTATION,
-    RETAINED_DATA_LABEL, RETAINED_LABEL, ResizeStatus, RetainedData, SAVED_LABEL, SUCCESSOR_LABEL,
-    SWAPPED_LABEL, SavedState, StorageClass, TAKEN_FROM_ANNOTATION, UNREADABLE, Volume,
-    VolumeUsage, copy_claim_name, keeper_name, kept_claim, original_claim, retained_for,
+    POSITION_ANNOTATION, PROVISIONED_BY, PVC_PROTECTION, RENAMED_FROM_ANNOTATION, ResizeStatus,
+    SAVED_LABEL, SWAPPED_LABEL, SavedState, StorageClass, TAKEN_FROM_ANNOTATION, UNREADABLE,
+    Volume, VolumeUsage, copy_claim_name, keeper_name, kept_claim, original_claim,
     saved_claim_name,
 };
 pub use subject::{Nouns, Subject};

@@ -85,17 +85,6 @@ impl Files {
             directories: Vec::new(),
         }
     }
-
-    /// The size of the listed files.
-    pub fn bytes(&self) -> u64 {
-        let sizes = self.list.iter().map(|file| file.bytes);
-        sizes.fold(0, u64::saturating_add)
-    }
-
-    /// Whether it is known to have no file that is older than the container.
-    pub fn are_all_new(&self) -> bool {
-        !self.is_partial && self.list.iter().all(|file| file.modified >= self.started)
-    }
 }
 
 /// A place of a member that is no PVC, and that a plan names if it deletes it.

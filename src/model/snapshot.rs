@@ -70,6 +70,8 @@ pub struct Snapshot {
     pub probes: Vec<ProbeOutput>,
     /// The files of the members; read only for a plan.
     pub surveys: Vec<Survey>,
+    /// How much the PVCs of members hold; read only for a comparison.
+    pub measurements: Vec<super::Measurement>,
     /// Runs of this program that did not end; `None` if the journals were not read.
     pub runs: Option<Vec<UnfinishedRun>>,
     /// The namespaces whose runs are missing in `runs`.
@@ -139,6 +141,12 @@ impl Snapshot {
     pub fn survey_of(&self, pod: &Pod) -> Option<&Survey> {
         let mut surveys = self.surveys.iter();
         surveys.find(|survey| survey.pod_uid == pod.meta.uid)
+    }
+
+    /// How much the PVCs of a pod hold.
+    pub fn measurement_of(&self, pod: &Pod) -> Option<&super::Measurement> {
+        let mut measurements = self.measurements.iter();
+        measurements.find(|one| one.pod_uid == pod.meta.uid)
     }
 
     /// A PVC in the namespace of a StatefulSet.
@@ -335,6 +343,7 @@ impl Snapshot {
             usage,
             probes,
             surveys,
+            measurements,
             runs,
             unread_journals,
             last_promoted,
@@ -368,6 +377,7 @@ impl Snapshot {
         self.usage.extend(usage);
         self.probes.extend(probes);
         self.surveys.extend(surveys);
+        self.measurements.extend(measurements);
         self.runs = self.runs.take().or(runs);
         self.unread_journals.extend(unread_journals);
         self.last_promoted.extend(last_promoted);

@@ -12,16 +12,6 @@ use super::{
 };
 use crate::phrase::Quote;
 
-/// The label of a PV that a member used before its migration, or before that was undone. Its value
-/// is [`retained_for`].
-pub const RETAINED_LABEL: &str = "kubectl-stateful.io/retained-for";
-
-/// The label of a retained PV with the kind of its data: [`RetainedData::word`].
-pub const RETAINED_DATA_LABEL: &str = "kubectl-stateful.io/retained-data";
-
-/// The label of a retained PV with the uid of the PV that has replaced it.
-pub const SUCCESSOR_LABEL: &str = "kubectl-stateful.io/successor";
-
 /// The label of a new PV that has replaced the old one of a member, who may start on it from then
 /// on. Its value is the uid of the member's pod at that time: as long as that pod is held or
 /// pending, the member has not started.
@@ -76,128 +66,11 @@ pub fn kept_claim(keeper: &str) -> Option<&str> {
     Some(claim)
 }
 
-/// The data on a retained PV.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
-#[strum(serialize_all = "lowercase")]
-pub enum RetainedData {
-    /// The data before a migration that was completed.
-    Superseded,
-    /// A copy that the member has never used.
-    Copy,
-    /// A copy of a volume that had a read error, or whose node was down.
-    Rescued,
-    /// The data of a former primary, whose unreplicated writes the failover has discarded.
-    Replaced,
-    /// The data of an adoption that was undone after its former PVC was deleted.
-    Adopted,
-    /// A database without tables, which an adoption has replaced.
-    Empty,
-    /// Data that the current volume of the member may lack.
-    Unique,
-}
-
-impl RetainedData {
-    /// The value of [`RETAINED_DATA_LABEL`].
-    pub fn word(self) -> &'static str {
-        self.into()
-    }
-
-    /// Reads the labels of a PV. Its data is superseded only while its successor among `volumes` is
-    /// in use, or superseded itself. Unknown data may be unique.
-    pub fn of(volume: &Volume, volumes: &[Volume]) -> Self {
-        let labelled = |volume: &Volume| {
-            let word = volume
-                .meta
-                .labels
-                .get(RETAINED_DATA_LABEL)
-                .map(String::as_str);
-            [
-                Self::Superseded,
-                Self::Copy,
-                Self::Rescued,
-                Self::Replaced,
-                Self::Adopted,
-                Self::Empty,
-            ]
-            .into_iter()
-            .find(|data| Some(data.word()) == word)
-            .unwrap_or(Self::Unique)
-        };
-        let successor = |volume: &&Volume| {
-            let uid = volume
-                .meta
-                .labels
-                .get(SUCCESSOR_LABEL)
-                .filter(|_| labelled(volume) == Self::Superseded)?;
-            volumes.iter().find(|one| one.meta.uid.as_str() == uid)
-        };
-        let mut successors =
-            std::iter::successors(successor(&volume), successor).take(volumes.len());
-        let is_orphaned = labelled(volume) == Self::Superseded
-            && !successors.any(|one| one.phase == "Bound" && !one.is_unused());
-        if is_orphaned {
-            Self::Unique
-        } else {
-            labelled(volume)
-        }
-    }
-
-    /// Whether some of the data may exist on no other volume.
-    pub fn may_be_only_copy(self) -> bool {
-        matches!(self, Self::Rescued | Self::Adopted | Self::Unique)
-    }
-
-    /// Describes the data of a volume, as the object of a sentence. One that was adopted by mistake
-    /// has the data of another database, which only its origin shows.
-    pub fn describe(self, volume: &Volume, member: &PodName) -> String {
-        let data = self.describe_for(member);
-        match &volume.taken_from {
-            Some(origin) => format!(
-                "{data}, adopted from pvc/{} in namespace {}",
-                origin.name, origin.namespace
-            ),
-            None => data,
-        }
-    }
-
-    fn describe_for(self, member: &PodName) -> String {
-        match self {
-            Self::Superseded => {
-                format!("the data of {member} from before its migration or rebuild")
-            }
-            Self::Copy => format!("an unused copy of the data of {member}"),
-            Self::Rescued => {
-                format!("a copy of the data of {member}, whose own volume could not be read")
-            }
-            Self::Replaced => {
-                "the data of a failed member, with any writes that the others never received"
-                    .to_owned()
-            }
-            Self::Adopted => format!("the data that {member} had adopted before an undo"),
-            Self::Empty => format!("the database without tables that {member} had before `adopt`"),
-            Self::Unique => format!("data of {member} that its current volume may lack"),
-        }
-    }
-}
-
 /// The annotation of a PV with the provisioner that created it, and deletes it.
 pub const PROVISIONED_BY: &str = "pv.kubernetes.io/provisioned-by";
 
 /// The PVCs of one installation are created within this time.
 const INSTALLATION_SECONDS: i64 = 3600;
-
-/// The maximum length of a label value.
-const LABEL_LENGTH: usize = 63;
-
-/// The label value of a member: `NAMESPACE.POD`, or a hash of it if that is too long.
-pub fn retained_for(namespace: &Namespace, pod: &PodName) -> String {
-    let full_name = format!("{namespace}.{}", pod.as_str());
-    if full_name.len() <= LABEL_LENGTH {
-        full_name
-    } else {
-        short_hash(&full_name)
-    }
-}
 
 /// 16 hexadecimal digits (FNV-1a).
 pub(super) fn short_hash(name: &str) -> String {
@@ -389,6 +262,8 @@ pub struct Volume {
     pub keeper: Option<ClaimName>,
     /// The PVC from which `adopt` has taken it.
     pub taken_from: Option<ClaimReference>,
+    /// How much it held when a run took it from its member.
+    pub amount: Option<super::Amount>,
     /// Its storage class.
     pub class: String,
     pub access_modes: Vec<String>,
@@ -599,22 +474,5 @@ impl VolumeUsage {
         let free = self.usable_bytes().saturating_sub(self.used_bytes);
         free.saturating_mul(seconds)
             .checked_div(self.used_bytes.checked_sub(earlier.used_bytes)?)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn long_names_have_a_valid_label_value() {
-        assert_eq!(retained_for(&"shop".into(), &"db-2".into()), "shop.db-2");
-        let long =
-            |pod: &str| retained_for(&"customer-acme-production-eu-west".into(), &pod.into());
-        let (first, second) = (
-            long("acme-production-postgresql-ha-db-0"),
-            long("acme-production-postgresql-ha-db-1"),
-        );
-        assert!(first.len() <= LABEL_LENGTH && first != second, "{first}");
     }
 }

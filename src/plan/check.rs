@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::{BoundVolume, ObjectRef, Relocation, WorkloadRef};
-use crate::model::{AddressList, NodeName, PodName, Uid};
+use crate::model::{AddressList, NodeName, PodName, Uid, WrittenPlaces};
 
 /// A condition that a step requires or waits for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -169,9 +169,35 @@ pub enum MemberIs {
     /// created no data directory beside an older one.
     WithItsData { system_id: Option<String> },
     /// Not known to have lost the files on its PVCs, which had this size in its earlier pod.
-    WithItsFiles { bytes: u64, earlier_pod: Uid },
+    WithItsFiles {
+        bytes: u64,
+        earlier_pod: Uid,
+        /// `None` in a journal of format 7.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        details: Option<Box<EarlierFiles>>,
+    },
     /// Without client sessions, or not responding.
     WithoutClients,
+}
+
+/// What [`MemberIs::WithItsFiles`] knows about the files of a member, besides their size.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct EarlierFiles {
+    /// See [`crate::model::Amount`].
+    pub data_bytes: u64,
+    pub is_partial: bool,
+    /// The number of PVCs that were measured.
+    pub claims: usize,
+    pub written: WrittenPlaces,
+}
+
+impl Check {
+    /// Whether it compares the files of a member with those before its start.
+    pub fn compares_files(&self) -> bool {
+        matches!(self, Self::Member(_, MemberIs::WithItsFiles { .. }))
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

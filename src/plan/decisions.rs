@@ -63,6 +63,7 @@ fn decision(step: &Step) -> Step {
         reversal.applied_when = AppliedWhen::Idempotent;
         reversal.ensures.clear();
     }
+    step.ensures.retain(|check| !check.compares_files());
     for check in step.requires.iter_mut().chain(&mut step.ensures) {
         if let Check::Engine(check) = check {
             check.params.remove(EngineCheck::MINIMUM);

@@ -269,6 +269,9 @@ pub struct ReboundClaim {
     pub to: ObjectRef,
     /// The creation time of the PVC to which the new PV was bound before.
     pub data_since: Option<jiff::Timestamp>,
+    /// Whether the new PV gets the reclaim policy `Retain`, because the old one has it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keeps_retain: bool,
 }
 
 /// The volumes of a helper pod.

@@ -50,8 +50,8 @@ use crate::phrase::Text;
 pub use account::Account;
 pub use adoption::{Adoption, AdoptionStage, RESTORED_PREFIX, WholeVolume, restored_claim};
 pub use check::{
-    Check, ClaimIs, EngineCheck, HelperIs, MemberIs, NodeIs, PodIs, RolesHave, RouteIs, SafeTo,
-    SetHas, VolumeIs,
+    Check, ClaimIs, EarlierFiles, EngineCheck, HelperIs, MemberIs, NodeIs, PodIs, RolesHave,
+    RouteIs, SafeTo, SetHas, VolumeIs,
 };
 pub use debug::{DebugStage, DebugTarget};
 pub use downtime::{DowntimeStage, NextNode, Omission, Returns, StoppedMember};

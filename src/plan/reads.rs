@@ -32,7 +32,7 @@ pub struct RequiredReads {
     pub helper_pods: bool,
     /// The unreplicated data of a failed primary, together with `everything`.
     pub data_loss: bool,
-    /// The files of the members, together with `members`.
+    /// The amounts on the PVCs of the member that the plan stops, together with `members`.
     pub files: bool,
     /// The usage of volumes, together with `everything`.
     pub usage: bool,

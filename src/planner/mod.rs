@@ -22,7 +22,8 @@ mod tests;
 use crate::model::Objection;
 use crate::plan::Timeout;
 pub use operations::migrate::{
-    Cleanup, Migrate, Strategy, cleanup, ending_users, members_with_leftovers, migrate, successor,
+    Cleanup, Migrate, Strategy, cleanup, ending_users, members_to_measure, members_with_leftovers,
+    migrate, successor,
 };
 pub use operations::promote::checks::check_failover_permitted;
 pub use operations::promote::recover::{Position, Source, positions};
@@ -42,6 +43,7 @@ pub use operations::scale::down::{ScaleDown, scale_down};
 pub use operations::scale::kept::rejected_member;
 pub use operations::scale::up::{ScaleUp, scale_up};
 pub use operations::{adopt, debug, drain, session, snapshot};
+pub use parts::files::{FilesFate, STARTED_EMPTY, compares_files};
 pub use parts::gitops::rollout_freeze_note;
 pub use parts::hold::{has_node_of_its_own, why_pod_must_be_replaced};
 pub use parts::pooler::can_pause_clients;
@@ -49,7 +51,7 @@ pub use parts::rejoined::{is_locked_out, out_of_sync};
 pub use parts::stop::{outage_note, redundancy_note};
 pub use parts::verified::{require_verified_engine, unverified_objection};
 pub use runs::checks::{
-    current_pod, data_loss_probe, judge, possible_other_primary, writable_replica,
+    current_pod, data_loss_probe, files_fate, judge, possible_other_primary, writable_replica,
 };
 pub use runs::in_effect::InEffect;
 pub use runs::requests::{

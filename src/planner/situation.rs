@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 
+use crate::analyze::facts::kept::KeptVolumes;
 use crate::analyze::facts::places::Surveyed;
 use crate::analyze::facts::route::{Routes, future_pod};
 use crate::analyze::facts::scheduling::conflicts;
@@ -421,6 +422,20 @@ impl<'a> Situation<'a> {
         )
     }
 
+    /// The command that deletes the old volumes of a member, also if they have unique data.
+    pub(super) fn lossy_cleanup_command(&self, member: &PodName) -> CommandLine {
+        let set = self.set_of(member.as_str());
+        let name = if set.is_standalone() {
+            set.name().to_string()
+        } else {
+            member.to_string()
+        };
+        kubectl(
+            "stateful cleanup {} --allow data-loss -n {}",
+            &[&name, self.namespace()],
+        )
+    }
+
     /// The rows of the members that remain if the StatefulSet keeps its first `replicas` ordinals,
     /// including those of other StatefulSets.
     pub(super) fn remaining(&self, replicas: u32) -> impl Iterator<Item = &Row> {
@@ -667,6 +682,13 @@ impl<'a> Situation<'a> {
     /// The command that removes a pod without its kubelet.
     pub(super) fn force_deletion(&self, pod: &PodName) -> Command {
         Command::change(self.namespace(), Change::ForceDeletePod(pod.clone()))
+    }
+
+    pub(super) fn kept_volumes(&self) -> KeptVolumes<'_, 'a> {
+        KeptVolumes {
+            snapshot: self.snapshot,
+            nodes: &self.nodes,
+        }
     }
 
     /// The volumes that migrations of a member have retained.

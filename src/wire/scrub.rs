@@ -16,6 +16,7 @@ const ANNOTATIONS: &[&str] = &[
     "kubectl-stateful.io/keeps-role",
     "kubectl-stateful.io/restarts-as-replica",
     "kubectl-stateful.io/selects-primary",
+    crate::model::AMOUNT_ANNOTATION,
     crate::model::DATA_ACCEPTED_ANNOTATION,
     crate::model::DATA_SINCE_ANNOTATION,
     crate::model::FENCE_LABEL,

@@ -393,6 +393,9 @@ impl From<Volume> for model::Volume {
                 .metadata
                 .as_ref()
                 .is_none_or(|meta| !meta.annotations.contains_key(model::PROVISIONED_BY)),
+            amount: raw.metadata.as_ref().and_then(|meta| {
+                model::Amount::parse(meta.annotations.get(model::AMOUNT_ANNOTATION)?)
+            }),
             taken_from: raw.metadata.as_ref().and_then(former_claim),
             meta: raw.metadata.unwrap_or_default().into(),
             phase: status.phase,

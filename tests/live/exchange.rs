@@ -394,7 +394,7 @@ fn status_leads_back_if_the_node_of_the_candidate_fails_after_its_promotion() {
     db.until_written(1);
     let (rebuild, _) = db.type_command(&db.suggested("rebuild db-1"));
     assert_eq!(rebuild.code, 0, "{rebuild:?}");
-    db.run("cleanup SET");
+    db.run("cleanup SET --allow data-loss");
     drop(dead);
     assert_settled(&db, "the way back from a dead node");
 }

@@ -278,7 +278,7 @@ fn killed_at_every_step(engine: Engine) {
     db.suggested("--failover");
     db.kill_at_every_step("promote SET --failover --accept-loss any --allow node-off");
     db.kill_at_every_step("rebuild SET-0");
-    db.kill_at_every_step("cleanup SET");
+    db.kill_at_every_step("cleanup SET --allow data-loss");
     drop(dead);
     let primary = assert_mended(
         &db,

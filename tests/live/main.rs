@@ -10,6 +10,7 @@
 mod support;
 
 mod adopt;
+mod after_start;
 mod any_workload;
 mod citus;
 mod company;

@@ -57,7 +57,7 @@ fn a_primary_on_a_plain_pvc_is_switched_over_and_failed_over() {
     assert_eq!(volumes(), [first, second]);
     let writer = Writer::begin_through(&namespace, "db-read-1", "0");
     change("rebuild db-read-0");
-    change("cleanup db-read");
+    change("cleanup db-read --allow data-loss");
     drop(dead);
     wait_for_standbys(&namespace);
     writer.until_more();

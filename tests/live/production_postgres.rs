@@ -505,7 +505,7 @@ fn a_tablespace_on_a_second_volume_is_cloned_in_a_rejoin_and_a_rebuild() {
     namespace
         .exec("db-0", &["sh", "-c", "ls /fast/space/PG_*/*/*"])
         .ok();
-    namespace.job("cleanup db");
+    namespace.job("cleanup db --allow data-loss");
 }
 
 #[test]

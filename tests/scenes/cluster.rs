@@ -267,6 +267,8 @@ pub(crate) struct Cluster {
     /// What a look at the files of a container finds, see `survey.rs`; empty for an image without a
     /// shell. By default, the server writes to its PVCs, and to nothing else.
     pub(crate) survey: Option<&'static str>,
+    /// Answers the probe that measures the files on PVCs. By default, the image lacks its programs.
+    pub(crate) measure: fn(&Self, &crate::exec::Call) -> Option<crate::exec::Answer>,
     /// The size that the kubelets report for each emptyDir.
     pub(crate) empty_dir_bytes: u64,
     /// How many more requests for a log find that the runtime has removed its container.
@@ -307,6 +309,7 @@ impl Cluster {
             earlier_logins: Vec::new(),
             log_file: "",
             survey: None,
+            measure: |_, _| crate::exec::exits(127, "find: not found"),
             empty_dir_bytes: 0,
             removed_logs: 0,
             preconditions: "login works\nend\n",

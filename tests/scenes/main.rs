@@ -30,6 +30,7 @@
 //!   continues the run.
 
 mod admission;
+mod after_start;
 mod binding;
 mod clock;
 #[path = "../programs/protocol.rs"]
@@ -74,6 +75,7 @@ mod candidates;
 mod cassandra;
 mod changed;
 mod check;
+mod cleanup;
 mod clickhouse;
 mod cockroachdb;
 mod completion;

@@ -51,6 +51,29 @@ fn expanded_primary(used_mebibytes: u64) -> Scene {
 }
 
 #[test]
+fn the_data_of_the_primary_stays_retained_in_an_exchange() {
+    let policy = |scene: &Scene, claim| {
+        scene.cluster(|cluster| {
+            cluster.volume_of(claim).unwrap()["spec"]["persistentVolumeReclaimPolicy"].clone()
+        })
+    };
+    for (retained, expected) in [
+        ("data-db-0", ["Retain", "Retain"]),
+        ("data-db-1", ["Retain", "Delete"]),
+        ("data-db-2", ["Delete", "Delete"]),
+    ] {
+        let scene = crate::exchange_sweep::one_local_volume();
+        let retain = json!({"spec": {"persistentVolumeReclaimPolicy": "Retain"}});
+        patch_volume(&scene, retained, retain);
+        let done = scene.run(&crate::exchange_sweep::EXCHANGE).expect_exit(0);
+        let is_announced = done.contains("gets the reclaim policy Retain");
+        assert_eq!(is_announced, retained == "data-db-0", "{done:?}");
+        let policies = ["data-db-0", "data-db-1"].map(|claim| policy(&scene, claim));
+        assert_eq!(policies, expected, "{retained}");
+    }
+}
+
+#[test]
 fn a_smaller_volume_with_enough_space_is_only_shown() {
     let scene = expanded_primary(100);
     for line in ["promote db", "drain node-1"] {

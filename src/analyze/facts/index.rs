@@ -314,9 +314,11 @@ impl<'a> Index<'a> {
         self.volumes_at.get(location).map_or(&[], Vec::as_slice)
     }
 
-    /// All PVs.
-    pub(crate) fn all_volumes(&self) -> &'a [Volume] {
-        &self.snapshot.volumes
+    pub(crate) fn kept_volumes(&self) -> super::kept::KeptVolumes<'_, 'a> {
+        super::kept::KeptVolumes {
+            snapshot: self.snapshot,
+            nodes: &self.nodes,
+        }
     }
 
     /// The PVs that migrations in a namespace have retained.

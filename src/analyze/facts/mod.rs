@@ -8,6 +8,7 @@ pub(super) mod ephemeral;
 pub(super) mod grouping;
 pub(super) mod head;
 pub(super) mod index;
+pub(crate) mod kept;
 pub(super) mod leadership;
 pub(super) mod members;
 mod neighbours;

@@ -7,10 +7,11 @@ use serde::Serialize;
 use super::NodeIndex;
 use super::ephemeral::has_database_image;
 use super::index::in_namespace;
+use super::kept::KeptVolumes;
 use crate::analyze::members_on;
 use crate::model::{
     Claim, ClaimName, ContainerSpec, Deployment, HELPER_LABEL, KEEPER_LABEL, NodeName,
-    RETAINED_LABEL, RetainedData, Snapshot, Volume,
+    RETAINED_LABEL, Snapshot, Volume,
 };
 use crate::phrase::{CommandLine, Flags, Text, kubectl, text};
 
@@ -176,6 +177,10 @@ pub(crate) fn claims_outside_sets(snapshot: &Snapshot) -> Vec<&Claim> {
 /// The local volumes of a node in all namespaces, except those that a migration has replaced.
 pub(crate) fn volumes_on<'a>(snapshot: &'a Snapshot, node: &NodeName) -> Vec<&'a Volume> {
     let nodes = NodeIndex::new(&snapshot.nodes);
+    let kept = KeptVolumes {
+        snapshot,
+        nodes: &nodes,
+    };
     let mut found = Vec::new();
     for volume in &snapshot.volumes {
         if nodes.reach(volume).node() != Some(node.as_str()) {
@@ -183,7 +188,7 @@ pub(crate) fn volumes_on<'a>(snapshot: &'a Snapshot, node: &NodeName) -> Vec<&'a
         }
         let is_replaced = volume.meta.labels.contains_key(RETAINED_LABEL)
             && volume.is_unused()
-            && !RetainedData::of(volume, &snapshot.volumes).may_be_only_copy();
+            && !kept.data(volume).may_be_only_copy();
         if !is_replaced {
             found.push(volume);
         }

@@ -172,7 +172,7 @@ mod tests {
         let entry = "//entry -rw-r--r-- 7 1 1 /a\nend\n/mount /b\n/dev/null\n";
         let mounts = parsed(&format!("//started 1\n//mount /\n{entry}//end\n")).unwrap();
         assert_eq!(mounts.len(), 1);
-        assert_eq!((mounts["/"].bytes(), mounts["/"].is_partial), (7, true));
+        assert_eq!((mounts["/"].list.len(), mounts["/"].is_partial), (1, true));
     }
 
     #[test]

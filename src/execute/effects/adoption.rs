@@ -18,9 +18,9 @@ use super::replacement::{Assignment, IfNotHeld, Replacement, next_claim, saved_m
 use super::{StageProgress, volume_snapshots};
 use crate::cluster::{Cluster, ClusterError, Pv, Pvc, Stored};
 use crate::model::{
-    DATA_SINCE_ANNOTATION, FENCE_LABEL, Namespace, RETAINED_DATA_LABEL, RETAINED_LABEL,
-    RetainedData, SUCCESSOR_LABEL, TAKEN_FROM_ANNOTATION, Uid, VolumeSource, is_terminal_phase,
-    keeper_name, kept_claim, retained_for,
+    AMOUNT_ANNOTATION, DATA_SINCE_ANNOTATION, FENCE_LABEL, Namespace, RETAINED_DATA_LABEL,
+    RETAINED_LABEL, RetainedData, SUCCESSOR_LABEL, TAKEN_FROM_ANNOTATION, Uid, VolumeSource,
+    is_terminal_phase, keeper_name, kept_claim, retained_for,
 };
 use crate::phrase::{quantity, text};
 use crate::plan::{Adoption, AdoptionStage, ObjectRef, Plan, RESTORED_PREFIX, restored_claim};
@@ -146,7 +146,7 @@ fn not_retained() -> Value {
     json!({
         "metadata": {
             "labels": {RETAINED_LABEL: null, RETAINED_DATA_LABEL: null, SUCCESSOR_LABEL: null},
-            "annotations": {POLICY_ANNOTATION: null},
+            "annotations": {AMOUNT_ANNOTATION: null, POLICY_ANNOTATION: null},
         },
     })
 }
@@ -527,6 +527,7 @@ impl Adopter<'_> {
             manifest,
             volume,
             previous,
+            keeps_retain: false,
         };
         let pod = self.hold.pod().await?;
         replacement.advance(pod.as_ref(), vec![assignment]).await

@@ -75,6 +75,13 @@ pub(super) struct Mover<'a> {
     pub(super) on_progress: &'a dyn Fn(String, Option<Measure>),
 }
 
+/// The result of a job.
+pub(super) struct Sent {
+    pub(super) outcome: Outcome,
+    /// The size of all files of the source; `None` after a verification, which lists none.
+    pub(super) source_bytes: Option<u64>,
+}
+
 impl Mover<'_> {
     /// Stops earlier movers, and copies the program unless the pod has it. `image_flag` is the flag
     /// for another image.
@@ -141,7 +148,7 @@ impl Mover<'_> {
         &self,
         writer: &Self,
         transfer: &Transfer<'_>,
-    ) -> Result<Outcome, SessionError> {
+    ) -> Result<Sent, SessionError> {
         let Session {
             work,
             pass,
@@ -189,7 +196,7 @@ impl Mover<'_> {
                 write_seconds: WRITE_SECONDS,
                 bytes_per_second: transfer.bytes_per_second,
             };
-            let mut outcome = None;
+            let (mut outcome, mut source_bytes) = (None, None);
             self.run(work, &send, |event| match event {
                 Event::Progress {
                     bytes,
@@ -206,16 +213,20 @@ impl Mover<'_> {
                     );
                 }
                 Event::Done(done) => outcome = Some(done.clone()),
+                Event::Scanned { contents, .. } => source_bytes = Some(contents.bytes),
                 Event::Listening { .. }
                 | Event::Running
-                | Event::Scanned { .. }
                 | Event::Received { .. }
                 | Event::Manifest { .. }
                 | Event::Failed { .. } => {}
             })
             .await?;
-            outcome.ok_or_else(|| {
+            let outcome = outcome.ok_or_else(|| {
                 SessionError::Lost("the mover on the source node ended without a result".to_owned())
+            })?;
+            Ok(Sent {
+                outcome,
+                source_bytes,
             })
         };
 

@@ -75,6 +75,8 @@ pub(super) struct Assignment {
     pub(super) volume: Pv,
     /// The volume of the opposite direction, which may be reserved for the same name.
     pub(super) previous: Option<Pv>,
+    /// Whether the volume ends with the reclaim policy `Retain` instead of its own.
+    pub(super) keeps_retain: bool,
 }
 
 impl Assignment {
@@ -407,7 +409,7 @@ impl Replacement<'_> {
         let mut patch = temporary_reservation(volume, assignment.name());
         // The next apply of such a manifest releases the volume, which must outlast that.
         let of_claim = assignment.claim.as_ref().and_then(Manifest::of_volume_name);
-        if of_claim.or_else(|| Manifest::of_binding(volume)).is_some() {
+        if assignment.keeps_retain || of_claim.or_else(|| Manifest::of_binding(volume)).is_some() {
             patch["metadata"]["labels"][FENCE_LABEL] = json!("Retain");
         }
         patch["metadata"]["annotations"][NEXT_CLAIM] =
@@ -635,6 +637,7 @@ pub(in crate::execute) async fn rebind(
             manifest,
             volume,
             previous,
+            keeps_retain: planned.keeps_retain,
         });
     }
     if assignments.is_empty() {

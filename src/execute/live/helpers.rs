@@ -8,7 +8,7 @@ use crate::execute::effects::adoption;
 use crate::execute::effects::debug::Debugger;
 use crate::execute::effects::fence::Fence;
 use crate::execute::effects::helper::{self, HelperState};
-use crate::execute::effects::migrate::{Migration, VolumeCopy};
+use crate::execute::effects::migrate::{Migration, OldFiles, VolumeCopy};
 use crate::execute::target::SendError;
 use crate::model::{PodName, Script, UNREADABLE};
 use crate::phrase::{Quote, text};
@@ -191,6 +191,13 @@ impl LiveCluster<'_> {
             self.final_copy.take();
         }
 
+        let mut files = OldFiles::default();
+        if stage == Stage::Protect {
+            files.amounts = Box::pin(self.amounts_of(&relocation.member)).await?;
+        } else if stage == Stage::Finalize {
+            files.may_be_missing = Box::pin(self.doubts_new_volumes()).await?;
+        }
+
         let final_copy = self.final_copy.borrow().clone();
         let migration = Migration {
             cluster: self.cluster,
@@ -200,7 +207,7 @@ impl LiveCluster<'_> {
             relocation,
             final_copy: final_copy.as_ref(),
         };
-        require_done(Box::pin(migration.advance(stage)).await?)?;
+        require_done(Box::pin(migration.advance(stage, &files)).await?)?;
         if !stage.is_interruptible() {
             return Ok(());
         }

@@ -1,6 +1,7 @@
 //! Applies a plan to a cluster: hands each effect to the code that sends it.
 
 mod commands;
+mod files;
 mod helpers;
 mod reading;
 mod routes;
@@ -54,6 +55,8 @@ pub struct LiveCluster<'a> {
     /// What the last effect has measured.
     measurement: RefCell<Option<Text>>,
     evictions: RefCell<Vec<Eviction>>,
+    /// Why the member that the run has started may lack some of its files.
+    files_doubt: RefCell<Option<String>>,
     /// The output of the helper pod that has read each PVC, or the reason for its failure.
     pub(crate) inspections: RefCell<BTreeMap<ClaimName, String>>,
     /// What helper pods have found or done, for the end of the run.
@@ -84,6 +87,7 @@ impl<'a> LiveCluster<'a> {
             final_copy: RefCell::default(),
             measurement: RefCell::default(),
             evictions: RefCell::default(),
+            files_doubt: RefCell::default(),
             inspections: RefCell::default(),
             reports: RefCell::default(),
             start_checked: Cell::default(),
@@ -110,6 +114,7 @@ impl<'a> LiveCluster<'a> {
             .borrow()
             .iter()
             .filter_map(Eviction::kill)
+            .chain(self.files_warning())
             .chain(self.cluster.take_warnings())
             .collect()
     }

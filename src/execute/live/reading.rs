@@ -9,7 +9,7 @@ use crate::plan::{RequiredReads, Timeout};
 use crate::planner;
 
 impl LiveCluster<'_> {
-    fn read_request(&self, reads: RequiredReads) -> ReadRequest {
+    pub(super) fn read_request(&self, reads: RequiredReads) -> ReadRequest {
         // A complete read finds the other StatefulSets itself, and fails if a named one was
         // deleted.
         let names = if reads.everything {
@@ -45,12 +45,7 @@ impl LiveCluster<'_> {
         let request = self.read_request(reads);
         let mut snapshot = Box::pin(self.read_without_files(&request, reads)).await?;
         if reads.files {
-            Box::pin(collect::survey_members(
-                self.cluster,
-                &request,
-                &mut snapshot,
-            ))
-            .await;
+            Box::pin(self.compare_files(&request, &mut snapshot)).await;
         }
         Ok(snapshot)
     }

@@ -18,6 +18,7 @@ pub(super) mod gitops;
 pub(super) mod helper;
 pub(super) mod hold;
 pub(super) mod images;
+pub(super) mod last_copy;
 pub(super) mod last_save;
 pub(super) mod members;
 pub(super) mod objections;

@@ -12,6 +12,7 @@ use crate::journal::Journals;
 use crate::model::{Namespace, PodName, VolumeSource};
 use crate::phrase::{kubectl, text};
 use crate::plan::{Plan, Sequence, WorkloadRef, restored_claim};
+use crate::planner::Migrate;
 use crate::planner::adopt::{Adopt, FoundSource, Planning, login_fix, rebind_terminating};
 use crate::planner::sequences::tasks::Task;
 use crate::workflow::hints::{resume_hint, undo_hint};
@@ -184,7 +185,10 @@ pub(super) async fn rebuild_replicas(
     let mut tasks = Tasks {
         runner,
         reader: runner.reader(&plan.workload).with_attachments(true),
-        request: &settings.rebuild(),
+        request: &Migrate {
+            follows_adoption: true,
+            ..settings.rebuild()
+        },
         queue: replicas.iter().cloned().map(Task::Rebuild).collect(),
     };
     let Err(mut failure) = runner.drive(&mut tasks, journals, interrupt).await else {

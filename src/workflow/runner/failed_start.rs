@@ -6,7 +6,8 @@ use crate::failure::Failure;
 use crate::journal::Journals;
 use crate::model::{ContainerName, Pod, PodName};
 use crate::phrase::{Quote, Text, kubectl, text};
-use crate::plan::{DowntimeStage, Plan, RequiredReads, Returns, Run, Stage};
+use crate::plan::{DowntimeStage, JournalEvent, Plan, RequiredReads, Returns, Run, Stage};
+use crate::planner::STARTED_EMPTY;
 use crate::planner::debug::failed_container;
 use crate::workflow::hints::{abandon_hint, status_hint};
 
@@ -30,7 +31,7 @@ impl Runner<'_> {
             pod.is_ready() && pod.container_states.iter().all(|state| state.restarts == 0)
         };
         if pod.as_ref().is_some_and(has_started) {
-            return failure;
+            return with_old_volumes(failure, run, member, journals);
         }
 
         let mut hints = vec![status_hint(&run.plan)];
@@ -102,6 +103,26 @@ impl Runner<'_> {
                 .status(&format!("  log: {}", Quote::brief(line)));
         }
     }
+}
+
+/// The hints for a migrated member that runs without its data. `resume` would fail in the same way.
+fn with_old_volumes(
+    mut failure: Failure,
+    run: &Run,
+    member: &PodName,
+    journals: &Journals<'_>,
+) -> Failure {
+    let Some(JournalEvent::Failed { why, .. }) = run.entries.last().map(|entry| &entry.event)
+    else {
+        return failure;
+    };
+    if why.contains(STARTED_EMPTY) && run.plan.stage(Stage::AwaitMember).is_some() {
+        failure.hints = way_back(run, member);
+        failure
+            .hints
+            .push(abandon_hint(&journals.workload, journals.location));
+    }
+    failure
 }
 
 /// The ways back that the hints for any unfinished run lack.

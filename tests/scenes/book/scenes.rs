@@ -137,6 +137,9 @@ fn migrated() -> Scene {
     let scene = with_mover();
     // The screen shows the age of an object, and all objects of a scene are from 1 January 2026.
     scene.cluster(|cluster| cluster.now = "2026-01-04T12:00:00Z".parse().unwrap());
+    for node in ["node-3", "node-4"] {
+        crate::after_start::set_bytes(&scene, node, &(412 * crate::after_start::MI));
+    }
     scene.run(&["migrate", "db-2", "--yes"]).expect_exit(0);
     scene
 }

@@ -5,7 +5,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::analyze::facts::context::{DatabaseContext, OrdinalContext, SetContext};
 use crate::analyze::facts::leadership::is_disconnected;
-use crate::analyze::findings::storage::volumes::retained_member;
+use crate::analyze::findings::storage::retained::retained_member;
 use crate::engine_api::FollowEmpty;
 use crate::engines;
 use crate::model::{

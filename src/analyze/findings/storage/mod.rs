@@ -9,6 +9,7 @@ pub(crate) mod orphans;
 pub(crate) mod policies;
 pub(crate) mod reload;
 mod renamed;
+pub(crate) mod retained;
 pub(crate) mod saved;
 pub(crate) mod shared_files;
 pub(crate) mod unpinned;

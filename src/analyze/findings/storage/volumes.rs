@@ -2,14 +2,15 @@
 
 use itertools::Itertools;
 
+use super::retained::{self, has_unfinished_run, retained_member, size_clause};
 use super::{host_label, older_data};
 use crate::analyze::facts::context::{ClaimContext, DatabaseContext, SetContext};
 use crate::analyze::facts::reach::{self, NodeAccess, Reach};
 use crate::analyze::findings::workload::nodes;
 use crate::analyze::names;
 use crate::model::{
-    Change, Claim, Code, Command, Finding, Node, PodName, RETAINED_LABEL, Request, Resource,
-    RetainedData, Severity, Subject, Verb, Volume, VolumeSource, retained_for,
+    Change, Claim, Code, Command, Finding, Node, Request, Resource, Severity, Subject, Verb,
+    Volume, VolumeSource,
 };
 use crate::phrase;
 
@@ -47,66 +48,7 @@ pub(crate) fn find(context: &SetContext<'_>, findings: &mut Vec<Finding>) {
             (None, None) => {}
         }
     }
-    report_retained(context, findings);
-}
-
-/// Reports the volumes that migrations have retained, also for members that were removed since.
-fn report_retained(context: &SetContext<'_>, findings: &mut Vec<Finding>) {
-    for volume in context
-        .index
-        .retained_volumes(context.namespace())
-        .iter()
-        .filter(|volume| volume.is_unused() && volume.reclaim_policy != "Delete")
-    {
-        let (Some(pod), Some(claim)) = (retained_member(context, volume), &volume.claim) else {
-            continue;
-        };
-        let data = RetainedData::of(volume, context.index.all_volumes());
-        let predicate = format!("is retained{}", size_clause(volume));
-        let evidence = format!("it has {}", data.describe(volume, &pod));
-        let why = if data.may_be_only_copy() {
-            "check that you do not need this data before you delete it"
-        } else {
-            "it occupies storage and is no longer used"
-        };
-        let mut finding = Finding::new(Severity::Note, Code::VolumeRetained, *volume, predicate)
-            .evidence(evidence)
-            .qualifier(claim.name.as_str())
-            .why(why);
-
-        // The undo has created the current PVC.
-        if data == RetainedData::Adopted
-            && let Some(current) = context
-                .index
-                .claim(context.namespace(), claim.name.as_str())
-            && let Some(undone) = current.meta.created
-            && !older_data::is_accepted(context, undone)
-        {
-            finding.severity = Severity::Warning;
-            finding =
-                finding.why("the database runs without this data, which may be the only copy");
-            let adoption = older_data::adopt(context, &pod, VolumeSource::Volume(volume.name()));
-            findings.push(older_data::with_choices(context, finding, adoption, undone));
-        } else {
-            findings.push(finding.next(context.plugin(Request::Cleanup(context.workload.name()))));
-        }
-    }
-}
-
-/// The member of this StatefulSet for which a volume is retained. Its label may be a hash, but its
-/// PVC gives the ordinal.
-pub(crate) fn retained_member(context: &SetContext<'_>, volume: &Volume) -> Option<PodName> {
-    let set = context.workload;
-    let pod = set.pod_name(set.ordinal_of_claim(volume.claim.as_ref()?.name.as_str())?);
-    (*volume.meta.labels.get(RETAINED_LABEL)?
-        == retained_for(&context.workload.meta.namespace, &pod))
-    .then_some(pod)
-}
-
-fn size_clause(volume: &Volume) -> String {
-    volume
-        .capacity_bytes
-        .map_or_default(|size| format!(", {}", phrase::bytes(size)))
+    retained::find(context, findings);
 }
 
 fn check_volume(
@@ -292,14 +234,6 @@ fn report_released(context: &SetContext<'_>, pvc: &ClaimContext<'_>, findings: &
     }
 }
 
-fn has_unfinished_run(context: &SetContext<'_>) -> bool {
-    let sets = context.index.snapshot().database_of(context.workload);
-    let runs = context.index.runs().unwrap_or_default();
-    runs.iter().any(|run| {
-        run.state.blocks_changes() && sets.iter().any(|set| set.meta.uid == run.workload)
-    })
-}
-
 fn check_node_access(
     context: &SetContext<'_>,
     pvc: &ClaimContext<'_>,
@@ -328,6 +262,7 @@ fn check_node_access(
                 predicate,
             )
             .why("its pod cannot run on any node; the data is on that machine or disk");
+            let gone = retained::with_last_copy(context, pvc, volume, gone);
             return host_label::check(context, pvc, volume).or(Some(gone));
         }
         NodeAccess::NotReady(nodes) => (

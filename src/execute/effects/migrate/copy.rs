@@ -1,6 +1,7 @@
 //! Copies volumes: installs the two movers, runs one pass after another, and predicts the downtime
 //! from the last one.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -12,10 +13,10 @@ use super::pods::{Side, VOLUMES_DIR, lets_root_write_to_claim};
 use super::{FinalCopy, Migration};
 use crate::cluster::Stopwatch;
 use crate::execute::SendError;
-use crate::execute::effects::mover::{Mover, Session, SessionError, Transfer};
+use crate::execute::effects::mover::{Mover, Sent, Session, SessionError, Transfer};
 use crate::execute::effects::{network_policies, statefulset};
 use crate::model::{Measure, PodName};
-use crate::mover::event::{Contents, Event, FaultKind, Outcome};
+use crate::mover::event::{Contents, Event, FaultKind};
 use crate::mover::request::{Extent, ManifestRequest, PassKind, VERSION};
 use crate::phrase::{Text, bytes, duration, kubectl, list, text};
 use crate::plan::{Estimate, RelocatedClaim};
@@ -132,8 +133,8 @@ impl VolumeCopy<'_> {
                 ..Session::LIVE
             };
             let sent = self.run_session(relocated, session).await;
-            let outcome = self.keep_copy_if_unreadable(relocated, sent).await?;
-            bytes_read = outcome.bytes_read.saturating_add(bytes_read);
+            let sent = self.keep_copy_if_unreadable(relocated, sent).await?;
+            bytes_read = sent.outcome.bytes_read.saturating_add(bytes_read);
 
             let session = Session {
                 work: "verify",
@@ -170,10 +171,13 @@ impl VolumeCopy<'_> {
             ..Session::LIVE
         };
         let mut fingerprints = Vec::new();
+        let mut bytes = BTreeMap::new();
         for relocated in &self.migration.relocation.claims {
             let sent = self.run_session(relocated, session).await;
-            let outcome = self.keep_copy_if_unreadable(relocated, sent).await?;
-            fingerprints.push((relocated, outcome.fingerprint));
+            let sent = self.keep_copy_if_unreadable(relocated, sent).await?;
+            fingerprints.push((relocated, sent.outcome.fingerprint));
+            let name = &relocated.volume.name;
+            bytes.extend(sent.source_bytes.map(|size| (name.clone(), size)));
         }
 
         // A pass detects writes only to its own volume. All volumes but the last may have changed
@@ -190,7 +194,7 @@ impl VolumeCopy<'_> {
             }
         }
 
-        Ok(FinalCopy { started })
+        Ok(FinalCopy { started, bytes })
     }
 
     fn extent(&self) -> Extent {
@@ -205,8 +209,8 @@ impl VolumeCopy<'_> {
     async fn keep_copy_if_unreadable(
         &self,
         relocated: &RelocatedClaim,
-        sent: Result<Outcome, SessionError>,
-    ) -> Result<Outcome, SendError> {
+        sent: Result<Sent, SessionError>,
+    ) -> Result<Sent, SendError> {
         let Err(SessionError::Mover(FaultKind::Unreadable, why)) = sent else {
             return Ok(sent?);
         };
@@ -295,7 +299,7 @@ impl VolumeCopy<'_> {
         &self,
         relocated: &RelocatedClaim,
         session: Session<'_>,
-    ) -> Result<Outcome, SessionError> {
+    ) -> Result<Sent, SessionError> {
         (self.on_progress)(
             format!(
                 "{}: listing the files of {}",
@@ -322,7 +326,7 @@ impl VolumeCopy<'_> {
         &self,
         relocated: &RelocatedClaim,
         session: Session<'_>,
-    ) -> Result<Outcome, SessionError> {
+    ) -> Result<Sent, SessionError> {
         let root = PathBuf::from(format!("{VOLUMES_DIR}/{}", relocated.template));
         let (sender, address) =
             tokio::try_join!(self.address_of(Side::Reader), self.address_of(Side::Writer))?;

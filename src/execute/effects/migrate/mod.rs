@@ -10,6 +10,8 @@ mod retained;
 mod swap;
 mod volumes;
 
+use std::collections::BTreeMap;
+
 use k8s_openapi::Metadata;
 use k8s_openapi::api::core::v1::{Node, PersistentVolume, PersistentVolumeClaim, Pod};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -18,7 +20,7 @@ use super::StageProgress;
 use super::binding::Bindings;
 use super::hold::Hold;
 use crate::cluster::{Api, Cluster, ClusterError, Ownership, RequestMode, Stored};
-use crate::model::{HELPER_LABEL, RetainedData, Rule};
+use crate::model::{Amount, ClaimName, HELPER_LABEL, RetainedData, Rule};
 use crate::phrase::{kubectl, text};
 use crate::plan::{Plan, Relocation, RunId, Stage, WorkloadRef};
 pub(in crate::execute) use copy::VolumeCopy;
@@ -44,6 +46,15 @@ pub(in crate::execute) struct Migration<'a> {
     pub(in crate::execute) relocation: &'a Relocation,
     /// The final pass that this process has made.
     pub(in crate::execute) final_copy: Option<&'a FinalCopy>,
+}
+
+/// What the run has just seen of the files on the old volumes.
+#[derive(Default)]
+pub(in crate::execute) struct OldFiles {
+    /// How much each PVC holds, before [`Stage::Protect`].
+    pub(in crate::execute) amounts: BTreeMap<ClaimName, Amount>,
+    /// Whether the member may lack some of them, before [`Stage::Finalize`].
+    pub(in crate::execute) may_be_missing: bool,
 }
 
 impl Migration<'_> {
@@ -99,6 +110,7 @@ impl Migration<'_> {
     pub(in crate::execute) async fn advance(
         &self,
         stage: Stage,
+        files: &OldFiles,
     ) -> Result<StageProgress, ClusterError> {
         // Another user may have deleted a PVC while the run was interrupted.
         if matches!(
@@ -111,7 +123,7 @@ impl Migration<'_> {
         }
 
         match stage {
-            Stage::Protect => self.protect().await?,
+            Stage::Protect => self.protect(&files.amounts).await?,
             Stage::Unprotect => {
                 self.unprotect().await?;
                 complete!(self.keep_retained());
@@ -141,9 +153,9 @@ impl Migration<'_> {
                 }
             }
             Stage::SwapBack => complete!(self.rebind_claims(Direction::ToOld)),
-            Stage::AwaitMember => self.retain_old_volumes(RetainedData::Unique).await?,
+            Stage::AwaitMember => self.retain_old_volumes(RetainedData::Unconfirmed).await?,
             Stage::Finalize => {
-                self.retain_old_volumes(self.old_data()).await?;
+                self.retain_old_volumes(self.old_data(files)).await?;
                 complete!(self.keep_retained());
                 self.finalize().await?;
                 self.keep_cordon().await?;
@@ -172,17 +184,20 @@ impl Migration<'_> {
     }
 
     /// What the old volumes have once the member is in sync on the new ones.
-    fn old_data(&self) -> RetainedData {
+    fn old_data(&self, files: &OldFiles) -> RetainedData {
+        let relocation = self.relocation;
         if self.plan.accepts(Rule::Diverged) {
-            return RetainedData::Unique;
-        }
-        if self.relocation.was_fenced {
-            return RetainedData::Replaced;
-        }
-        if self.relocation.may_have_diverged {
+            RetainedData::Unique
+        } else if files.may_be_missing {
+            RetainedData::Unconfirmed
+        } else if !relocation.may_have_diverged {
+            RetainedData::Superseded
+        } else if relocation.was_fenced {
+            RetainedData::Replaced
+        } else if relocation.sources.is_empty() {
             RetainedData::Unique
         } else {
-            RetainedData::Superseded
+            RetainedData::Unsynced
         }
     }
 

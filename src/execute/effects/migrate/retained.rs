@@ -2,6 +2,8 @@
 //!
 //! A volume that the member uses, or has used, is deleted only by `cleanup`.
 
+use std::collections::BTreeMap;
+
 use k8s_openapi::api::core::v1::{PersistentVolume, VolumeNodeAffinity};
 use serde_json::{Value, json};
 
@@ -18,8 +20,8 @@ use crate::execute::effects::binding::{
 use crate::execute::effects::replacement::{SELECTED_NODE, replacement_claim};
 use crate::execute::effects::{StageProgress, fence};
 use crate::model::{
-    FENCE_LABEL, HELPER_LABEL, RETAINED_DATA_LABEL, RETAINED_LABEL, RetainedData, SUCCESSOR_LABEL,
-    SWAPPED_LABEL, keeper_name, retained_for,
+    AMOUNT_ANNOTATION, Amount, ClaimName, FENCE_LABEL, HELPER_LABEL, RETAINED_DATA_LABEL,
+    RETAINED_LABEL, RetainedData, SUCCESSOR_LABEL, SWAPPED_LABEL, keeper_name, retained_for,
 };
 use crate::phrase::text;
 use crate::plan::{ObjectRef, RelocatedClaim};
@@ -36,6 +38,7 @@ fn without_marks(policy: &str) -> Value {
                 SUCCESSOR_LABEL: null,
             },
             "annotations": {
+                AMOUNT_ANNOTATION: null,
                 CLAIM_ANNOTATION: null,
                 COPIED_ANNOTATION: null,
                 STATIC_ANNOTATION: null,
@@ -68,8 +71,11 @@ impl Migration<'_> {
     }
 
     /// Protects the old volumes from deletion, and records their PVCs on them, so that an undo can
-    /// create these again.
-    pub(super) async fn protect(&self) -> Result<(), ClusterError> {
+    /// create these again. `cleanup` shows and compares the `amounts`.
+    pub(super) async fn protect(
+        &self,
+        amounts: &BTreeMap<ClaimName, Amount>,
+    ) -> Result<(), ClusterError> {
         let source = &self.relocation.source.node.name;
         let uses_source = self.ownership().may_run_on(source).await?;
         for relocated in &self.relocation.claims {
@@ -90,6 +96,9 @@ impl Migration<'_> {
             annotations[CLAIM_ANNOTATION] = json!(manifest);
             if has_own_policy(&volume, &relocated.policy) {
                 annotations[POLICY_ANNOTATION] = json!(relocated.policy);
+            }
+            if let Some(amount) = amounts.get(&relocated.claim.name.as_str().into()) {
+                annotations[AMOUNT_ANNOTATION] = json!(json!(amount).to_string());
             }
             if uses_source {
                 annotations[USED_ON_ANNOTATION] = json!(source);
@@ -145,7 +154,22 @@ impl Migration<'_> {
         for label in [HELPER_LABEL, SWAPPED_LABEL, FENCE_LABEL] {
             patch["metadata"]["labels"][label] = Value::Null;
         }
+        if let Some(amount) = self.copied_amount(volume) {
+            patch["metadata"]["annotations"][AMOUNT_ANNOTATION] = json!(json!(amount).to_string());
+        }
         self.patch_volume(volume, patch).await
+    }
+
+    /// How much the final pass has found on an old volume. Unlike the measurement in the member's
+    /// pod, it has seen all files, and needs no running member.
+    fn copied_amount(&self, volume: &Pv) -> Option<Amount> {
+        let bytes = *self.final_copy?.bytes.get(volume.name())?;
+        let earlier = volume.annotation(AMOUNT_ANNOTATION).and_then(Amount::parse);
+        Some(Amount {
+            bytes,
+            data_bytes: earlier.map_or(0, |amount| amount.data_bytes.min(bytes)),
+            is_partial: false,
+        })
     }
 
     /// Binds the retained and the fenced volumes of the member to their keepers.
@@ -453,6 +477,8 @@ pub(in crate::execute) async fn delete_volume(
         )));
     }
 
+    pass_on_predecessors(bindings, &volume).await?;
+
     // A provisioner erases only a PV that is `Released`, which one without a keeper never becomes.
     if volume.is_reserved() {
         let patch = json!({"spec": {"claimRef": {"uid": "released"}}});
@@ -468,6 +494,30 @@ pub(in crate::execute) async fn delete_volume(
     } else {
         Ok(())
     }
+}
+
+/// Gives the successor of a PV to the PVs that it has replaced. After its deletion, nothing else
+/// would show that the database has their data.
+async fn pass_on_predecessors(bindings: Bindings<'_>, volume: &Pv) -> Result<(), ClusterError> {
+    let data = RetainedData::from_label(volume.label(RETAINED_DATA_LABEL));
+    let Some(successor) = volume
+        .label(SUCCESSOR_LABEL)
+        .filter(|_| data.passes_data_on())
+    else {
+        return Ok(());
+    };
+    let volumes = bindings.volumes();
+    for earlier in volumes.list_labelled(SUCCESSOR_LABEL, volume.uid()).await? {
+        if bindings.is_in_namespace(&earlier) {
+            let patch = json!({"metadata": {"labels": {SUCCESSOR_LABEL: successor}}});
+            match bindings.patch_volume(&earlier, patch).await {
+                // An earlier step has passed it to its provisioner.
+                Ok(_) | Err(ClusterError::NotFound(_)) => {}
+                Err(error) => return Err(error),
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Finds another PV that refers to the data of this one.

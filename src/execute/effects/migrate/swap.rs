@@ -7,6 +7,8 @@
 //! 2. The member must still be held.
 //! 3. The new PVs get [`SWAPPED_LABEL`]. Without it, another process repeats the final pass.
 
+use std::collections::BTreeMap;
+
 use k8s_openapi::api::core::v1::Pod;
 use serde_json::json;
 
@@ -26,6 +28,8 @@ use crate::plan::{RelocatedClaim, VolumeChoice};
 #[derive(Clone, Debug)]
 pub(in crate::execute) struct FinalCopy {
     pub(super) started: Stopwatch,
+    /// The size of the files on each old PV, by its name.
+    pub(super) bytes: BTreeMap<String, u64>,
 }
 
 /// The volumes to which the PVCs are bound.
@@ -301,6 +305,7 @@ impl Migration<'_> {
             manifest,
             volume,
             previous,
+            keeps_retain: false,
         }))
     }
 

@@ -188,7 +188,9 @@ pub(super) fn build_relocation(
                 || member.is_crashing(situation)),
         is_unpinned: member.is_unpinned(),
         is_on_network: member.is_unpinned() && member.stays_on_network(),
-        may_have_diverged: empty && !is_redundant(situation, &member.row.pod),
+        may_have_diverged: empty
+            && !request.follows_adoption
+            && !is_redundant(situation, &member.row.pod),
         was_fenced: situation.is_fenced(&member.row.pod),
         is_absent: member.is_absent,
         sources,

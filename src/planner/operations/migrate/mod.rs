@@ -41,7 +41,7 @@ use crate::planner::parts::objections::node_off_unconfirmed;
 use crate::planner::parts::stop::outage_note;
 use crate::planner::{Refusal, START_TIMEOUT, Situation};
 pub(in crate::planner) use cleanup::check_node_stable;
-pub use cleanup::{Cleanup, cleanup, members_with_leftovers};
+pub use cleanup::{Cleanup, cleanup, members_to_measure, members_with_leftovers};
 use objections::MoveKind;
 pub(in crate::planner) use objections::recheck;
 pub(in crate::planner) use recovery::{RETURN_TO_OLD, are_new_volumes_unused, migration_state};
@@ -73,6 +73,8 @@ pub struct Migrate {
     pub is_cordoned_first: bool,
     /// Whether a Deployment that uses the PVC counts as stopped. Such a plan is only shown.
     pub is_user_stopped_first: bool,
+    /// Whether `adopt` has fenced the member, so that it has only data which the user replaces.
+    pub follows_adoption: bool,
     /// How the volumes are copied.
     pub copy: CopyOptions,
 }
@@ -90,6 +92,7 @@ impl Default for Migrate {
             may_stay: false,
             is_cordoned_first: false,
             is_user_stopped_first: false,
+            follows_adoption: false,
             copy: CopyOptions::default(),
         }
     }

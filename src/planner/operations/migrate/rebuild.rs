@@ -27,7 +27,9 @@ use crate::planner::operations::scale::objections;
 use crate::planner::parts::downtime::{Downtime, Start, Work};
 use crate::planner::parts::fence::{move_to_volumes, set_fence};
 use crate::planner::parts::objections::{HAS_COPY, check_other_copies, node_off_confirmation};
-use crate::planner::parts::{clients, configuration, consumers, helper, rejoined, tables};
+use crate::planner::parts::{
+    clients, configuration, consumers, helper, last_copy, rejoined, tables,
+};
 
 /// Whether a member has lost its disk, and no other one is known to have its data.
 pub(super) fn starts_afresh(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> bool {
@@ -42,10 +44,16 @@ pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>) 
     let name = &member.row.pod;
     if starts_afresh(situation, member) {
         let reason = format!("the volume of {name} is out of reach, and nothing refills a new one");
-        let adopt = format!(
-            "start {name} with a copy, a snapshot or a restored backup (docs/commands/adopt.md); \
-             if there is none"
-        );
+        let adopt = match last_copy::volumes(situation, name).first() {
+            Some(old) => text!(
+                "start {name} on its old volume, without the later writes: {}",
+                last_copy::adopt_command(situation, name, old)
+            ),
+            None => text!(
+                "start {name} with a copy, a snapshot or a restored backup \
+                 (docs/commands/adopt.md); if there is none"
+            ),
+        };
         return vec![Rule::LostDisk.permanent(reason).fix(adopt)];
     }
     let mut objections =
@@ -212,7 +220,10 @@ fn unreplicated_data(situation: &Situation<'_>, name: &PodName) -> Option<String
 /// Whether a member is known to have only data of the others. One that is down or disconnected
 /// cannot be compared, and a delayed one has data that the others have deleted.
 pub(super) fn is_redundant(situation: &Situation<'_>, name: &PodName) -> bool {
-    rejoined::has_rejoined(situation, name) == Verdict::Passes
+    // Such a member counts as having rejoined, although nothing refills its volume.
+    let has_no_source = situation.engine.is_generic() || situation.is_alone();
+    !has_no_source
+        && rejoined::has_rejoined(situation, name) == Verdict::Passes
         && !situation.topology.is_delayed(name)
         && unreplicated_data(situation, name).is_none()
         && tables::is_conclusive(situation, name)
@@ -713,6 +724,15 @@ fn retained_note(situation: &Situation<'_>, relocation: &Relocation, is_final: b
         )
     };
     let pod = &relocation.member;
+    if relocation.was_fenced && relocation.may_have_diverged {
+        return text!(
+            "the old data of {pod} stays on {}, with any writes that no other member has; if you \
+             do not need them, {} deletes it{}",
+            list(&volumes),
+            situation.lossy_cleanup_command(pod),
+            undo
+        );
+    }
     let cleanup = situation.cleanup_command();
     text!(
         "the old data of {pod} stays on {} until {} deletes it{}",

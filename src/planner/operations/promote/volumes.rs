@@ -22,6 +22,14 @@ pub(in crate::planner) struct VolumeExchange<'a> {
     pub(super) delay: Option<String>,
 }
 
+impl Pair<'_> {
+    /// The reclaim policy belongs to a PV, but an administrator has set it for the primary's data.
+    fn would_lose_retain(&self) -> bool {
+        self.of_primary.volume.own_reclaim_policy() == "Retain"
+            && self.of_candidate.volume.own_reclaim_policy() != "Retain"
+    }
+}
+
 impl MemberVolume<'_> {
     /// Describes this PVC with the PV of the `other` member.
     fn replaced_by(self, other: Self) -> ReboundClaim {
@@ -30,6 +38,7 @@ impl MemberVolume<'_> {
             from: ObjectRef::of(&self.volume.meta),
             to: ObjectRef::of(&other.volume.meta),
             data_since: other.claim.meta.created,
+            keeps_retain: false,
         }
     }
 
@@ -178,6 +187,13 @@ impl<'a> VolumeExchange<'a> {
         let mut notes = Vec::new();
         for pair in &self.pairs {
             notes.extend(capacity::note(situation, &self.primary, pair));
+            if pair.would_lose_retain() {
+                notes.push(text!(
+                    "pv/{} gets the reclaim policy Retain, which the present volume of {} has",
+                    pair.of_candidate.volume.meta.name,
+                    self.primary
+                ));
+            }
             notes.extend(pair.of_primary.manifest_note(pair.of_candidate));
             notes.extend(pair.of_candidate.manifest_note(pair.of_primary));
         }
@@ -278,7 +294,10 @@ impl<'a> VolumeExchange<'a> {
         };
         let claim = |pair: &Pair<'_>| {
             if is_primary {
-                pair.of_primary.replaced_by(pair.of_candidate)
+                ReboundClaim {
+                    keeps_retain: pair.would_lose_retain(),
+                    ..pair.of_primary.replaced_by(pair.of_candidate)
+                }
             } else {
                 pair.of_candidate.replaced_by(pair.of_primary)
             }

@@ -142,9 +142,7 @@ pub(super) fn judge(situation: &Situation<'_>, member: &PodName, is: &MemberIs) 
         }
         MemberIs::ConfiguredWith(entries) => configuration::judge_with(situation, member, entries),
         MemberIs::WithItsData { system_id } => has_its_data(situation, member, system_id.as_ref()),
-        MemberIs::WithItsFiles { bytes, earlier_pod } => {
-            files::judge(situation, member, *bytes, earlier_pod)
-        }
+        MemberIs::WithItsFiles { .. } => files::judge(situation, member, is),
         MemberIs::WithoutClients => has_no_clients(situation, member),
     }
 }
@@ -162,7 +160,7 @@ fn has_its_data(situation: &Situation<'_>, name: &PodName, planned: Option<&Stri
         }
         Some(_) | None => return Verdict::Passes,
     };
-    Verdict::broken(format!("{name} has STARTED EMPTY: {evidence}"))
+    Verdict::broken(format!("{name} {}: {evidence}", files::STARTED_EMPTY))
 }
 
 fn is_evicted(situation: &Situation<'_>, name: &PodName, node: &NodeName) -> Verdict {

@@ -18,6 +18,7 @@ use crate::phrase::Quote;
 use crate::plan::{Check, EngineCheck, ObjectRef, Plan, RequiredReads, is_word};
 use crate::planner::Situation;
 use crate::planner::operations::{migrate, promote};
+use crate::planner::parts::files::{self, FilesFate};
 #[cfg(test)]
 pub(in crate::planner) use roles::is_not_replaced;
 pub use roles::{possible_other_primary, writable_replica};
@@ -188,6 +189,16 @@ pub fn judge(checks: &[Check], plan: &Plan, snapshot: &Snapshot) -> Verdict {
         .iter()
         .map(|check| judge_check(check, plan, &situation))
         .fold(Verdict::Passes, Verdict::and)
+}
+
+/// What has become of the files of the member that a plan has started; `None` if the plan does not
+/// compare them.
+pub fn files_fate(plan: &Plan, snapshot: &Snapshot) -> Option<FilesFate> {
+    let mut checks = plan.steps().flat_map(|step| &step.ensures);
+    let Check::Member(member, is) = checks.find(|check| check.compares_files())? else {
+        return None;
+    };
+    Some(files::fate(&situation_of(plan, snapshot)?, member, is))
 }
 
 /// Fails immediately if data arrived after the drain: waiting would not remove it.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Outcome, clean};
+use super::{Outcome, clean, print_refusal};
 use crate::collect::{Keep, ReadRequest, find_statefulset, read_cluster};
 use crate::failure::{Failure, FailureKind};
 use crate::model::{RETAINED_LABEL, Resource, SavedCopy, Snapshot, Workload, original_claim};
@@ -46,11 +46,7 @@ pub(crate) async fn run_for_all(runner: Runner<'_>) -> Result<(), Failure> {
             Err(failure)
                 if !failure.objections.is_empty() || failure.kind == FailureKind::Locked =>
             {
-                context.ui.warn(&failure.message);
-                context.ui.print_stderr(&failure.details);
-                for hint in &failure.hints {
-                    context.ui.hint(hint);
-                }
+                print_refusal(runner, &failure);
                 refused.push(format!("{} in {}", set.display(), owner.namespace));
             }
             Err(failure) => return Err(failure),

@@ -10,13 +10,14 @@ use serde_json::json;
 pub(crate) use self::all::run_for_all;
 use self::deleted::with_leftovers;
 use crate::cluster::{Cluster, ClusterError, RequestMode};
+use crate::collect::measure_members;
+use crate::engine_api::measure::Detail;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::JournalLocation;
-use crate::model::{Namespace, Rule, Snapshot, Workload};
+use crate::model::{Namespace, Pod, Snapshot, Workload};
 use crate::phrase::{kubectl, text};
 use crate::plan::{Run, WorkloadRef};
 use crate::planner::{self, Cleanup};
-use crate::workflow::hints::accept;
 use crate::workflow::runner::Runner;
 use crate::workflow::target::{Name, Wanted};
 
@@ -35,13 +36,27 @@ pub(crate) async fn run(runner: Runner<'_>, name: &Name) -> Result<(), Failure> 
         &target.sets[..]
     };
     let mut outcomes = Vec::new();
+    let mut refusals = Vec::new();
     for set in sets {
         let selection = Cleanup {
             member: target.member.clone(),
             is_for_each_set: !is_one_set,
             ..Cleanup::default()
         };
-        outcomes.push(clean(runner, set, selection).await?);
+        match clean(runner, set, selection).await {
+            Ok(outcome) => outcomes.push(outcome),
+            Err(failure) if !failure.objections.is_empty() => refusals.push(failure),
+            Err(failure) => return Err(failure),
+        }
+    }
+
+    // The volumes that one StatefulSet must keep do not block those of the others.
+    let last = refusals.pop_if(|_| !outcomes.contains(&Outcome::Planned));
+    for refusal in &refusals {
+        print_refusal(runner, refusal);
+    }
+    if let Some(refusal) = last {
+        return Err(refusal);
     }
 
     if !outcomes.contains(&Outcome::Planned) {
@@ -56,6 +71,16 @@ pub(crate) async fn run(runner: Runner<'_>, name: &Name) -> Result<(), Failure> 
         ));
     }
     Ok(())
+}
+
+/// For a refusal that does not end the command.
+fn print_refusal(runner: Runner<'_>, refusal: &Failure) {
+    let ui = &runner.context.ui;
+    ui.warn(&refusal.message);
+    ui.print_stderr(&refusal.details);
+    for hint in &refusal.hints {
+        ui.hint(hint);
+    }
 }
 
 /// What the cleanup of a StatefulSet has found.
@@ -101,30 +126,28 @@ async fn clean(runner: Runner<'_>, set: &Workload, selection: Cleanup) -> Result
         ..selection
     };
     let build_plan = async || {
-        let snapshot = reader.read().await?;
+        let mut snapshot = reader.read().await?;
+        require_no_stale_hold(&snapshot, &journals.workload)?;
+        let compared = planner::members_to_measure(&reader.situation(&snapshot)?, &request);
+        let is_compared = |_: &Workload, pod: &Pod| compared.contains(&pod.name());
+        let (cluster, read) = (runner.cluster, reader.request());
+        let measuring =
+            measure_members(cluster, &read, &mut snapshot, Detail::Amounts, is_compared);
+        Box::pin(measuring).await;
+
         let (id, now) = runner.stamp();
         let situation = reader.situation(&snapshot)?;
-        require_no_stale_hold(&snapshot, &journals.workload)?;
-
-        // If a PVC from which a member has resynced is gone, all members may be in sync, and empty.
         let sets: Vec<_> = situation.statefulsets().map(WorkloadRef::of).collect();
         let found = journals.runs_with(&sets).await?;
         let runs: Vec<_> = found.readable().collect();
-        let lost_sources = planner::members_with_leftovers(&situation, &request)
-            .into_iter()
-            .filter_map(|pod| {
-                let why = planner::lost_source(&runs, &pod, &snapshot)?;
-                Some(
-                    Rule::Diverged
-                        .permanent(format!("{pod} has resynced, and {why}"))
-                        .fix("only if the running members have all data"),
-                )
-            });
-
-        let accepted = accept(&request.overrides, lost_sources)?;
-        let plan = planner::cleanup(&situation, &request, id, now)
-            .map_err(|refusal| runner.refused(refusal, &situation))?;
-        Ok(plan.accepting(accepted))
+        let mut request = request.clone();
+        for member in planner::members_with_leftovers(&situation, &request) {
+            if let Some(why) = planner::lost_source(&runs, &member, &snapshot) {
+                request.lost_sources.insert(member, why);
+            }
+        }
+        planner::cleanup(&situation, &request, id, now)
+            .map_err(|refusal| runner.refused(refusal, &situation))
     };
 
     let plan = Box::pin(build_plan()).await?;

@@ -379,7 +379,8 @@ fn cleanup_deletes_only_the_old_volumes_of_the_member() {
         Undo::Impossible { .. }
     ));
     assert!(
-        plan.interim_notes[0].ends_with("copy of the data of db-2; it has been unused for 3h"),
+        plan.interim_notes[0]
+            .ends_with("of db-2; its files were not measured; it has been unused for 3h"),
         "{:?}",
         plan.notes
     );
