@@ -64,7 +64,7 @@ fn a_restart_in_place_names_unlogged_tables_and_begins_with_a_checkpoint() {
     let scene = edited(|_, server| server["is_superuser"] = json!(true));
     fix_roles(&scene);
     scene.cluster(|cluster| {
-        cluster.preconditions = "login unused\nstop direct\nshop.public.cache\nend\n"
+        cluster.preconditions = "login unused\nstop direct\nshop.public.cache\nend\n";
     });
     dry_run(&scene, "restart db-0", 0, "shop.public.cache");
     dry_run(

@@ -86,8 +86,8 @@ impl Master {
 
         let mut sections = "== next-start\nsame\n".to_owned();
         if is_paused {
-            let state = if self.is_saved { "done" } else { "running" };
-            sections += &format!("== paused\nyes\n== last-snapshot\n{state}\n");
+            sections += "== paused\nyes\n== last-snapshot\n";
+            sections += if self.is_saved { "done\n" } else { "running\n" };
         }
         if call.ordinal() == 0 {
             sections += self.sections;
