@@ -34,7 +34,7 @@ $(printf '%s\n' "$words" | sed -nE '/^\/.*\.(cfg|cnf|conf|config|hcl|json|proper
 FILES
   {
     printf '%s\n' "$words"
-    { env; sed 's/#.*//' "$@"; } 2>/dev/null </dev/null | split_settings
+    { env; sed 's/#.*//' "$@"; echo; } 2>/dev/null </dev/null | split_settings
   } | while read -r word; do
     case $word in
       # A command of PostgreSQL has this placeholder for the name of a file in its archive.

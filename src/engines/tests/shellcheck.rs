@@ -84,6 +84,7 @@ fn other_commands() -> Vec<(String, Vec<String>)> {
         probes.extend(engine.log_probe(&container));
         probes.push(engine.client_probe(&pod, &container, ""));
         probes.extend(engine.precondition_probe(&container));
+        probes.extend(engine.row_counter.map(|rows| rows.estimate(&container, 1)));
         for probe in probes {
             commands.push((format!("{}.probe-{}", engine.name, probe.id), probe.argv));
         }
