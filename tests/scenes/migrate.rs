@@ -660,9 +660,9 @@ fn old_volume_is_not_called_superseded_once_the_new_one_is_deleted() {
     for object in ["persistentvolumeclaims/data-db-0", POD] {
         scene.cluster(|cluster| cluster.remove(object));
     }
-    assert!(
-        retained(&scene).contains("on node-1) has data of db-0 that its current volume may lack")
-    );
+    let refused = scene.run(&["cleanup", "db", "--dry-run"]).expect_exit(4);
+    let reason = "on node-1) has data of db-0 that its current volume may lack";
+    assert!(refused.contains(reason), "{refused:?}");
 }
 
 #[test]
