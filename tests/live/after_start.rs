@@ -36,7 +36,8 @@ fn manifest(name: &str, on_other_node: &str) -> String {
          /dev/shm/ready; trap"
     );
     let settings = "env: [{name: NODE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}]
-          readinessProbe: {exec: {command: [test, -e, /dev/shm/ready]}, periodSeconds: 1, timeoutSeconds: 5}
+          readinessProbe:
+            {exec: {command: [test, -e, /dev/shm/ready]}, periodSeconds: 1, timeoutSeconds: 5}
           volumeMounts: [{name: data, mountPath: /data}, {name: work, mountPath: /work}]
       volumes: [{name: work, emptyDir: {}}]";
     plain_set(name, 1, "")

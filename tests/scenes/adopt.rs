@@ -156,7 +156,8 @@ fn undo(scene: &Scene) {
 #[test]
 fn no_terminating_volume_loses_its_pvc() {
     let terminate = |scene: &Scene, volume: &str| {
-        let deleted = json!({"deletionTimestamp": scene.now(), "finalizers": ["kubernetes.io/pv-protection"]});
+        let finalizers = ["kubernetes.io/pv-protection"];
+        let deleted = json!({"deletionTimestamp": scene.now(), "finalizers": finalizers});
         scene.patch(volume, json!({"metadata": deleted}));
     };
     let scene = beside_released_volume();
