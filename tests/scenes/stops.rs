@@ -113,7 +113,7 @@ fn rules_in(value: &Value, found: &mut BTreeSet<String>) {
             found.extend(rule.map(|rule| rule.to_string()));
             fields.values().for_each(|field| rules_in(field, found));
         }
-        _ => {}
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
     }
 }
 

@@ -119,9 +119,9 @@ fn table(rule: Rule) -> Entry {
             Debug => case.is_only_member() || case.is_debugged_crash(),
             // A migration has its own rule for a member that is not ready.
             Move | Rebind if case.is_silent() => true,
-            // It may be recovering its data.
-            _ if case.is_silent() => false,
-            _ => case.is_only_member(),
+            // A silent member may be recovering its data.
+            Restart | Revert | Rebind | Drain | Move | MoveOffDeadNode | Rebuild
+            | RebuildWhileDown | Exchange => case.is_only_member() && !case.is_silent(),
         }),
         // Of a primary, these concern only the time in which it has that role.
         Rule::Backup | Rule::Replaced => entry(Other, RUNNING)
