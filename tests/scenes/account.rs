@@ -196,6 +196,7 @@ fn the_layer_and_the_volumes_of_the_image_are_judged_too() {
     let layer = Refusal("files in container main (2Mi)");
     for (survey, expected) in [
         ("/srv/file 1000", Silence),
+        ("/bin/server 2048 start", Silence),
         ("/srv/file 2048", layer),
         ("/tmp/store/file 2048", layer),
         ("/data/file 2048\n/srv/file 2048 open", layer),

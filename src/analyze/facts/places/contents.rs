@@ -168,12 +168,17 @@ impl Mount<'_> {
         self.origin != Origin::Layer && !is_temporary_path(path)
     }
 
-    /// The runtime copies these files, with their dates, when it creates the container.
     fn is_from_image(&self, file: &File) -> bool {
         let started = self.files.started;
-        self.origin == Origin::ImageVolume
-            && file.modified < started
-            && file.changed.duration_since(started) <= COPY_TIME
+        match self.origin {
+            // The runtime copies these files, with their dates, when it creates the container.
+            Origin::ImageVolume => {
+                file.modified < started && file.changed.duration_since(started) <= COPY_TIME
+            }
+            // BusyBox searches by minutes, so it also lists those of an image that was just built.
+            Origin::Layer => file.changed < started,
+            Origin::Empty | Origin::InitContainer | Origin::Lasting => false,
+        }
     }
 
     /// Whether the file was last written while the pod started, so that the next pod writes it too.
