@@ -106,10 +106,10 @@ impl Surveyed<'_> {
             Some(server) => container.name == *server,
             None => (container.writable_mounts()).any(|(name, _)| self.pod.has_claim_volume(name)),
         });
-        containers
-            .first()
-            .copied()
-            .filter(|_| containers.len() == 1)
+        match containers[..] {
+            [only] => Some(only),
+            _ => None,
+        }
     }
 
     /// The volume with the data directory that the server reports, or that its pod sets.

@@ -73,10 +73,8 @@ fn for_refusal(situation: &Situation<'_>, row: &Row, objection: Objection) -> Ob
         Rule::DataPlace => Some("keep the volume and the directory in the template".into()),
         Rule::LowerOrdinals => Some("repair the members from the lowest ordinal".into()),
         Rule::FormerPrimary => Some("override only if it was a replica when it went down".into()),
-        _ => objection
-            .fix
-            .clone()
-            .filter(|_| objection.rule == Rule::RoleUnconfirmed),
+        Rule::RoleUnconfirmed => objection.fix.clone(),
+        _ => None,
     };
     let reason = format!("{}: {}", row.pod, objection.reason);
     Objection {
