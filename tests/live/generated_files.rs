@@ -1,4 +1,4 @@
-//! Generated workloads with a marker file beside their PVC, and every command that deletes a pod.
+//! Generated workloads with a marker file outside their PVC, and every command that deletes a pod.
 //! After each job the marker still exists, or the table of docs/data.md allows its deletion and the
 //! plan has named it. A job that the table allows is not refused because of the marker.
 
@@ -12,7 +12,7 @@ const WORKLOADS_PER_SEED: usize = 17;
 const JOBS_PER_WORKLOAD: usize = 4;
 
 /// Test images under names that no engine has, each with the path of its `VOLUME`. The first has
-/// the tools of BusyBox, and the second those of GNU.
+/// the tools of BusyBox, and the second the GNU tools.
 const IMAGES: [(&str, &str, &str); 2] = [
     ("redis:7", "docker.io/local/plain-busybox:1", "/data"),
     (
@@ -95,7 +95,7 @@ impl Workload {
         let volume = pick(random, &volumes);
         let (_, image, of_image) = match volume {
             OfImageInPvc => IMAGES[1],
-            _ => pick(random, &IMAGES),
+            EmptyDir | HostPath | OfImage | Layer | EmptyDirInPvc => pick(random, &IMAGES),
         };
         let directory = match volume {
             OfImage | OfImageInPvc => of_image,
