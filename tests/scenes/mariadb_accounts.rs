@@ -87,7 +87,21 @@ fn without_an_exchange_only_a_privileged_client_refuses_a_switchover() {
             patch_volume(scene, claim, json!({"spec": spec}));
         }
     };
-    for obstacle in [&without_rights as &dyn Fn(&Scene), &named_after_claims] {
+    let too_small = |scene: &Scene| {
+        let spec = json!({"capacity": {"storage": "1Mi"}});
+        patch_volume(scene, "data-db-1", json!({"spec": spec}));
+    };
+    let closed_node = |scene: &Scene| {
+        let taints = json!([{"key": "replicas-only", "effect": "NoSchedule"}]);
+        scene.patch("nodes/node-2", json!({"spec": {"taints": taints}}));
+    };
+    let obstacles: [&dyn Fn(&Scene); 4] = [
+        &without_rights,
+        &named_after_claims,
+        &too_small,
+        &closed_node,
+    ];
+    for obstacle in obstacles {
         for (options, code, text) in [
             (ACCOUNT, 0, "does not apply to privileged users (root@%)"),
             (SESSION, 4, "privileged users are connected"),
@@ -98,6 +112,13 @@ fn without_an_exchange_only_a_privileged_client_refuses_a_switchover() {
             dry_run(&scene, "promote db --to 1", code, text);
         }
     }
+}
+
+#[test]
+fn a_cordon_does_not_choose_the_riskier_method() {
+    let scene = mariadb(ACCOUNT);
+    scene.patch("nodes/node-2", json!({"spec": {"unschedulable": true}}));
+    dry_run(&scene, "promote db --to 1", 4, "cordoned");
 }
 
 #[test]

@@ -7,7 +7,7 @@ use itertools::Itertools;
 
 use super::neighbours;
 use super::reach::describe_affinity;
-use crate::model::{Amounts, Node, PodName, Snapshot, Taint, Volume, Workload};
+use crate::model::{Amounts, Node, PodName, RELOCATION_TAINT, Snapshot, Taint, Volume, Workload};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Conflict<'a> {
@@ -34,6 +34,25 @@ pub enum Conflict<'a> {
         attached: usize,
         limit: usize,
     },
+}
+
+impl Conflict<'_> {
+    /// Whether it follows from how the installation is set up, and not from an incident, a
+    /// maintenance or the other pods of the moment.
+    pub fn is_lasting(&self) -> bool {
+        match self {
+            Self::NotSelected | Self::TooSmall(_) | Self::Pinned(_) | Self::NoDriver(_) => true,
+            Self::Taint(taint) => !["node.kubernetes.io/", RELOCATION_TAINT]
+                .iter()
+                .any(|prefix| taint.key.starts_with(prefix)),
+            Self::NotReady
+            | Self::Cordoned
+            | Self::Deleting
+            | Self::AntiAffinity { .. }
+            | Self::Spread(_)
+            | Self::VolumeLimit { .. } => false,
+        }
+    }
 }
 
 impl fmt::Display for Conflict<'_> {

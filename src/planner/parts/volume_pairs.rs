@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use super::access;
+use crate::analyze::facts::scheduling::{Conflict, conflicts};
 use crate::model::{Claim, Objection, PodName, Rule, Volume, Workload};
 use crate::planner::Situation;
 
@@ -46,21 +47,45 @@ impl Pair<'_> {
         found.extend(self.of_candidate.check_replaceable_by(self.of_primary));
         found
     }
+
+    /// The capacity of the candidate's volume and the size in the template of the primary, if that
+    /// volume is too small for the template.
+    pub(crate) fn missing_size(
+        &self,
+        situation: &Situation<'_>,
+        primary: &PodName,
+    ) -> Option<(u64, u64)> {
+        let mut templates = situation.set_of(primary.as_str()).claim_templates.iter();
+        let needed = (templates.find(|one| one.name == self.of_primary.name)?).size_bytes?;
+        let capacity = self.of_candidate.volume.capacity_bytes?;
+        (capacity < needed).then_some((capacity, needed))
+    }
 }
 
-/// Whether the storage of two members and the permissions of the user allow an exchange that needs
-/// no override. The state of the nodes and the free space may still be against it.
+/// Whether the storage and the nodes of two members, and the permissions of the user, allow an
+/// exchange that needs no override. What passes, such as a cordon or a lack of free space, may
+/// still be against it.
 pub(crate) fn are_exchangeable(
     situation: &Situation<'_>,
     primary: &PodName,
     candidate: &PodName,
 ) -> bool {
-    pair_volumes(situation, primary, candidate).is_ok_and(|pairs| {
-        pairs
-            .iter()
-            .all(|pair| pair.check_access_modes().is_empty())
-            && claims_with_named_directories(&pairs).is_empty()
-    })
+    let Ok(pairs) = pair_volumes(situation, primary, candidate) else {
+        return false;
+    };
+    let fits = |pair: &Pair<'_>| {
+        pair.check_access_modes().is_empty() && pair.missing_size(situation, primary).is_none()
+    };
+    let set = situation.set_of(primary.as_str());
+    let volumes: Vec<&Volume> = pairs.iter().map(|pair| pair.of_candidate.volume).collect();
+    let snapshot = situation.snapshot;
+    let could_run_primary = |node| {
+        let found = conflicts(snapshot, set, &volumes, node, &[primary, candidate]);
+        !found.iter().any(Conflict::is_lasting)
+    };
+    pairs.iter().all(fits)
+        && claims_with_named_directories(&pairs).is_empty()
+        && (snapshot.nodes.is_empty() || snapshot.nodes.iter().any(could_run_primary))
 }
 
 /// The PVCs that would leave a directory with their name to the other member.

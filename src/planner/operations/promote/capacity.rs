@@ -52,15 +52,7 @@ pub(super) fn check_template(
     candidate: &PodName,
     pair: &Pair<'_>,
 ) -> Option<Objection> {
-    let templates = &situation.set_of(primary.as_str()).claim_templates;
-    let needed = templates
-        .iter()
-        .find(|template| template.name == pair.of_primary.name)?
-        .size_bytes?;
-    let capacity = pair.of_candidate.volume.capacity_bytes?;
-    if capacity >= needed {
-        return None;
-    }
+    let (capacity, needed) = pair.missing_size(situation, primary)?;
 
     // Exact quantities: rounded ones may be equal, and a resize to a rounded size is too small.
     let reason = format!(
