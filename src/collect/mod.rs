@@ -1,7 +1,6 @@
 //! Reads a snapshot from a cluster: all kinds of objects concurrently, then queries to the
 //! databases. Unreadable resources become gaps.
 
-mod amounts;
 mod applied;
 mod clients;
 mod cures;
@@ -41,7 +40,6 @@ use crate::model::{
 use crate::phrase::{Text, kubectl, text};
 use crate::plan::{WorkloadRef, ask_for_nodes_role};
 use crate::wire::{self, Object};
-pub(crate) use amounts::measure_members;
 pub(crate) use applied::{read_whole_objects, try_results};
 pub(crate) use clients::Logins;
 pub use clients::RejectedLogins;
@@ -129,6 +127,20 @@ pub enum Probing {
     Repeatedly(Duration),
     /// No, with the reason: "not queried (--no-probe)".
     No(String),
+}
+
+impl ReadRequest {
+    /// The same request for scripts that are sent only once, so that no connection stays open.
+    /// `None` if the members are not queried.
+    fn probing_once(&self) -> Option<Self> {
+        let (Probing::Within(timeout) | Probing::Repeatedly(timeout)) = self.probe else {
+            return None;
+        };
+        Some(Self {
+            probe: Probing::Within(timeout),
+            ..self.clone()
+        })
+    }
 }
 
 /// The objects that were read.

@@ -1,4 +1,4 @@
-//! Compares the rows of each replica with those of its primary, before a plan is made.
+//! Compares the rows of each replica with its primary's rows, before a plan is made.
 //!
 //! Estimates differ between healthy members, so they only select the tables that are counted. The
 //! members are not counted at the same instant, so a difference must be the same in several rounds,
@@ -7,8 +7,8 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
+use super::ReadRequest;
 use super::probes::{PendingProbe, send_probes};
-use super::{Probing, ReadRequest};
 use crate::cluster::Cluster;
 use crate::engine_api::rows::{self, Counted, RowCounter, Table};
 use crate::engines;
@@ -41,13 +41,8 @@ type Server<'a> = (&'a Pod, ContainerName);
 /// Adds the comparisons to a snapshot that has the answers of the members. Without a primary that
 /// responds, as in a failover, it sends no query.
 pub async fn compare_members(cluster: &Cluster, request: &ReadRequest, snapshot: &mut Snapshot) {
-    let (Probing::Within(timeout) | Probing::Repeatedly(timeout)) = request.probe else {
+    let Some(request) = &request.probing_once() else {
         return;
-    };
-    // No script is sent twice, so no connection stays open.
-    let request = &ReadRequest {
-        probe: Probing::Within(timeout),
-        ..request.clone()
     };
     let send = async |probes: Vec<(&Pod, Probe)>| {
         let pending = |(pod, probe)| PendingProbe::new(snapshot, pod, probe);

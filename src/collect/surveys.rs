@@ -5,29 +5,31 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::stream::{self, StreamExt};
 
+use super::ReadRequest;
 use super::members::{KUBELET_TIMEOUT, MAX_CONCURRENT_KUBELETS, members};
 use super::probes::{PendingProbe, is_node_down, send_probes};
-use super::{Probing, ReadRequest};
-use crate::analyze::facts::places::own_containers;
+use crate::analyze::facts::places::{measurement, own_containers};
 use crate::cluster::Cluster;
 use crate::engine_api::survey;
 use crate::engines;
-use crate::model::{ContainerSpec, Obstacle, Snapshot, Survey};
+use crate::model::{ContainerSpec, Obstacle, Pod, Snapshot, Survey};
 
-/// Adds a [`Survey`] of each member. What cannot be read is missing in it.
-pub async fn survey_members(cluster: &Cluster, request: &ReadRequest, snapshot: &mut Snapshot) {
-    let (Probing::Within(timeout) | Probing::Repeatedly(timeout)) = request.probe else {
+/// Adds a [`Survey`] of each selected member, and the measurement that follows from it. What cannot
+/// be read is missing.
+pub async fn survey_members(
+    cluster: &Cluster,
+    request: &ReadRequest,
+    snapshot: &mut Snapshot,
+    is_selected: impl Fn(&Pod) -> bool,
+) {
+    let Some(once) = request.probing_once() else {
         return;
-    };
-    let once = ReadRequest {
-        probe: Probing::Within(timeout),
-        ..request.clone()
     };
 
     // An output has its pod, but not its container, so each round has one container of a pod.
     let mut surveys = BTreeMap::new();
     let mut rounds: Vec<Vec<PendingProbe>> = Vec::new();
-    for (set, pod) in members(snapshot) {
+    for (set, pod) in members(snapshot).filter(|(_, pod)| is_selected(pod)) {
         let survey = Survey {
             pod_uid: pod.meta.uid.clone(),
             ..Survey::default()
@@ -46,7 +48,7 @@ pub async fn survey_members(cluster: &Cluster, request: &ReadRequest, snapshot: 
             }
             let is_server = Some(&container.name) == server.as_ref();
             let directories = if is_server { engine.directories } else { "" };
-            let probe = survey::probe(pod, container, directories);
+            let probe = survey::probe(container, directories);
             rounds[round].push(PendingProbe::new(snapshot, pod, probe));
         }
     }
@@ -72,6 +74,9 @@ pub async fn survey_members(cluster: &Cluster, request: &ReadRequest, snapshot: 
     let mut surveys: Vec<Survey> = surveys.into_values().collect();
     ask_kubelets(cluster, snapshot, &mut surveys).await;
     snapshot.surveys = surveys;
+    snapshot.measurements = members(snapshot)
+        .filter_map(|(_, pod)| measurement(pod, snapshot.survey_of(pod)?))
+        .collect();
 }
 
 /// Adds the kubelet's view of the pods that have an ephemeral volume, and a container that could
@@ -79,11 +84,13 @@ pub async fn survey_members(cluster: &Cluster, request: &ReadRequest, snapshot: 
 async fn ask_kubelets(cluster: &Cluster, snapshot: &Snapshot, surveys: &mut [Survey]) {
     let mut nodes = BTreeSet::new();
     for (_, pod) in members(snapshot) {
-        let survey = surveys.iter().find(|one| one.pod_uid == pod.meta.uid);
+        let Some(survey) = surveys.iter().find(|one| one.pod_uid == pod.meta.uid) else {
+            continue;
+        };
         let is_unread = |container: &ContainerSpec| {
             let mut mounts = container.writable_mounts();
             mounts.any(|(volume, _)| pod.ephemeral_volume(volume).is_some())
-                && survey.is_none_or(|survey| !survey.mounts.contains_key(&container.name))
+                && !survey.mounts.contains_key(&container.name)
         };
         if pod.containers.iter().any(is_unread) && !is_node_down(snapshot, pod) {
             nodes.extend(&pod.node);

@@ -22,7 +22,6 @@ pub(crate) mod fingerprint;
 mod first_login;
 pub(crate) mod inner_mounts;
 mod masking;
-pub(crate) mod measure;
 pub(crate) mod operation;
 pub(crate) mod peers;
 pub(crate) mod probed;

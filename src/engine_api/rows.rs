@@ -7,7 +7,7 @@
 //! count POSITION TABLE:LIMIT...      waits briefly for POSITION, unless that is empty, and counts
 //! ```
 //!
-//! A `TABLE` is the hexadecimal name of the database and that of the table, with a dot between
+//! A `TABLE` is the hexadecimal names of the database and the table, with a dot between
 //! them, so that no name is ever part of a command. The script prints these lines:
 //!
 //! ```text

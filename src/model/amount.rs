@@ -61,7 +61,8 @@ pub struct Measurement {
     pub claims: BTreeMap<ClaimName, Amount>,
     /// Whether a file on these PVCs may be older than its container.
     pub has_old_files: bool,
-    /// The newest files that the containers have written since they started.
+    /// The files that the containers have written since they started, the newest first. Logs and
+    /// settings are left out.
     pub written: Vec<WrittenFile>,
 }
 

@@ -1,4 +1,4 @@
-//! The places beside its PVCs in which a member has files: what was seen there, and what that
+//! The directories outside its PVCs where a member has files: what was seen there, and what that
 //! means for a plan.
 
 use std::collections::BTreeMap;
@@ -54,6 +54,8 @@ pub struct Files {
     pub started: Timestamp,
     /// The files that are not empty.
     pub list: Vec<File>,
+    /// The empty files, which only show where the container writes.
+    pub empty: Vec<File>,
     /// Whether the mount has too many files to list all of them.
     pub is_partial: bool,
     /// Whether the user of the container may not read a directory on it.
@@ -80,6 +82,7 @@ impl Files {
             path: path.to_owned(),
             started,
             list: Vec::new(),
+            empty: Vec::new(),
             is_partial: true,
             is_denied: false,
             directories: Vec::new(),

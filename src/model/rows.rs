@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The result for one replica. The default is that of a replica with the rows of its primary.
+/// The result for one replica. The default means that it has the rows of its primary.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RowComparison {
     /// The tables in which the replica has far fewer rows than the primary.

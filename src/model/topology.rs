@@ -344,7 +344,7 @@ pub struct Member {
     /// Its state that does not replicate; `None` if that was not queried.
     #[serde(skip)]
     pub configuration: Option<Known<Configuration>>,
-    /// How its rows compare with those of the primary; `None` if they were not compared.
+    /// How its rows compare with the primary's rows; `None` if they were not compared.
     #[serde(skip)]
     pub rows: Option<super::RowComparison>,
     /// Its client sessions.

@@ -7,7 +7,7 @@ use crate::model::{
 };
 use crate::phrase::{bytes, few, list, text};
 
-/// "emptyDir data of db-0 and db-1 (4Mi)". The size is that of all those members together.
+/// "emptyDir data of db-0 and db-1 (4Mi)". The size is the sum for those members.
 pub(super) fn describe(places: &[DataPlace]) -> String {
     let groups = places.iter().map(DataPlace::title).unique().map(|title| {
         let same = places.iter().filter(|place| place.title() == title);

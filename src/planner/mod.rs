@@ -43,7 +43,7 @@ pub use operations::scale::down::{ScaleDown, scale_down};
 pub use operations::scale::kept::rejected_member;
 pub use operations::scale::up::{ScaleUp, scale_up};
 pub use operations::{adopt, debug, drain, session, snapshot};
-pub use parts::files::{FilesFate, STARTED_EMPTY, compares_files};
+pub use parts::files::{FilesFate, STARTED_EMPTY};
 pub use parts::gitops::rollout_freeze_note;
 pub use parts::hold::{has_node_of_its_own, why_pod_must_be_replaced};
 pub use parts::pooler::can_pause_clients;

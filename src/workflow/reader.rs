@@ -6,16 +6,14 @@ use crate::analyze::group_by_objects;
 use crate::cluster::{Cluster, Scope};
 use crate::collect::{
     Collected, Keep, Probing, ReadRequest, SHORT_PROBE_TIMEOUT, compare_members, forget_timeouts,
-    measure_members, members, probe_members, read_cluster, read_part, survey_members,
+    probe_members, read_cluster, read_part, survey_members,
 };
 use crate::engine_api::Places;
-use crate::engine_api::measure::Detail;
-use crate::engines;
 use crate::failure::{Failure, FailureKind};
-use crate::model::{Command, Namespace, Pod, Snapshot, Workload, WorkloadName};
+use crate::model::{Command, Namespace, Snapshot, Workload, WorkloadName};
 use crate::phrase::{list, text};
 use crate::plan::{RequiredReads, RollingRestart, WorkloadRef};
-use crate::planner::{Situation, compares_files};
+use crate::planner::Situation;
 use crate::workflow::context::Context;
 use crate::workflow::hints::RBAC_HINT;
 use crate::workflow::settings::Queries;
@@ -139,8 +137,8 @@ impl<'a> Reader<'a> {
         }
         if self.surveys {
             progress.set("looking at the files of the members");
-            Box::pin(survey_members(cluster, &request, &mut collected.snapshot)).await;
-            Box::pin(self.measure(&mut collected.snapshot)).await;
+            let snapshot = &mut collected.snapshot;
+            Box::pin(survey_members(cluster, &request, snapshot, |_| true)).await;
         }
         drop(progress);
         if let Some(skipped) = collected.snapshot.skipped.first() {
@@ -154,24 +152,6 @@ impl<'a> Reader<'a> {
             return Err(Failure::unchanged(FailureKind::Unreachable, message).hint(RBAC_HINT));
         }
         Ok(collected)
-    }
-
-    /// Measures the members whose files a run compares after their start.
-    async fn measure(&self, snapshot: &mut Snapshot) {
-        let request = self.request();
-        let is_alone = members(snapshot).count() == 1;
-        let is_compared = |set: &Workload, _: &Pod| {
-            let (engine, _) = engines::recognise(set, request.engine.as_deref());
-            compares_files(engine, is_alone)
-        };
-        measure_members(
-            self.cluster,
-            &request,
-            snapshot,
-            Detail::Writes,
-            is_compared,
-        )
-        .await;
     }
 
     /// Reads only the StatefulSets of an earlier snapshot and their pods.

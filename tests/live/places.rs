@@ -95,7 +95,7 @@ fn data_beside_a_pvc_is_found_without_a_login_and_without_a_shell() {
     let accepted = "restart app --yes --allow data-loss";
     assert_shows(&namespace, accepted, 0, "LOST with the pod: emptyDir store");
     assert_eq!(sh("cat /store/pvc/dump.rdb; ls /store").trim(), "4\npvc");
-    proves("beside a PVC in use, the layer is only named, and an open file needs the override");
+    proves("with a PVC in use, the layer is only named, and an open file needs the override");
 
     sh("cd /store; seq 100000 | xargs touch; echo 1 >99");
     assert_shows(

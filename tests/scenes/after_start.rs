@@ -4,7 +4,7 @@ use serde_json::json;
 
 use crate::cluster::Cluster;
 use crate::disks::{MIGRATE, scheduled_scene};
-use crate::exec::{Answer, Call, exits, prints};
+use crate::exec::Call;
 use crate::fault::{Fault, When};
 use crate::migrate::volume;
 use crate::report::finding;
@@ -19,18 +19,16 @@ pub(crate) const MI: u64 = 1 << 20;
 
 const CLEANUP: [&str; 3] = ["cleanup", "db", "--yes"];
 
-fn measure(cluster: &Cluster, call: &Call) -> Option<Answer> {
+fn bytes_on_node(cluster: &Cluster, call: &Call) -> Option<u64> {
     let node = cluster.find(&format!("pods/{}", call.pod))?["spec"]["nodeName"].as_str()?;
     let annotations = &cluster.find(&format!("nodes/{node}"))?["metadata"]["annotations"];
-    let Some(Ok(bytes)) = annotations[BYTES].as_str().map(str::parse::<u64>) else {
-        return exits(1, "I/O error");
-    };
-    let mount = call.args()[1];
-    prints(format!("amount {bytes} {bytes} all old {mount}\nend\n"))
+    annotations[BYTES]
+        .as_str()
+        .map_or(Some(MI), |text| text.parse().ok())
 }
 
 pub(crate) fn set_bytes(scene: &Scene, node: &str, bytes: &dyn ToString) {
-    scene.cluster(|cluster| cluster.measure = measure);
+    scene.cluster(|cluster| cluster.stored_bytes = bytes_on_node);
     let annotations = json!({BYTES: bytes.to_string()});
     scene.patch(
         &format!("nodes/{node}"),
@@ -144,11 +142,7 @@ fn cleanup_measures_the_new_volume_again() {
 fn files_that_grow_during_the_question_do_not_outdate_the_plan() {
     let scene = scheduled_scene(&["data"]);
     scene.cluster(|cluster| {
-        cluster.measure = |cluster, call| {
-            let bytes = 20 * MI + cluster.disks.writes.len() as u64;
-            let mount = call.args()[1];
-            prints(format!("amount {bytes} {bytes} all old {mount}\nend\n"))
-        };
+        cluster.stored_bytes = |cluster, _| Some((20 + cluster.disks.writes.len() as u64) * MI);
     });
     scene.run(&MIGRATE).expect_exit(0);
     assert!(scene.cluster(|cluster| cluster.disks.writes.len()) > 1);

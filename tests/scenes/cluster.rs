@@ -265,10 +265,10 @@ pub(crate) struct Cluster {
     /// What each server has written to its log file.
     pub(crate) log_file: &'static str,
     /// What a look at the files of a container finds, see `survey.rs`; empty for an image without a
-    /// shell. By default, the server writes to its PVCs, and to nothing else.
+    /// shell. By default, the server writes to one file on each PVC, and to nothing else.
     pub(crate) survey: Option<&'static str>,
-    /// Answers the probe that measures the files on PVCs. By default, the image lacks its programs.
-    pub(crate) measure: fn(&Self, &crate::exec::Call) -> Option<crate::exec::Answer>,
+    /// The size of that file on a PVC; `None` if the look fails.
+    pub(crate) stored_bytes: fn(&Self, &crate::exec::Call) -> Option<u64>,
     /// The size that the kubelets report for each emptyDir.
     pub(crate) empty_dir_bytes: u64,
     /// How many more requests for a log find that the runtime has removed its container.
@@ -309,7 +309,7 @@ impl Cluster {
             earlier_logins: Vec::new(),
             log_file: "",
             survey: None,
-            measure: |_, _| crate::exec::exits(127, "find: not found"),
+            stored_bytes: |_, _| Some(1 << 10),
             empty_dir_bytes: 0,
             removed_logs: 0,
             preconditions: "login works\nend\n",

@@ -89,13 +89,6 @@ impl Call {
             .is_some_and(|script| script.contains("//started"))
     }
 
-    /// Whether it measures the files on the PVCs of its container.
-    pub(crate) fn measures_files(&self) -> bool {
-        self.argv
-            .get(2)
-            .is_some_and(|script| script.contains("list_outside"))
-    }
-
     /// Returns the ordinal of the pod.
     pub(crate) fn ordinal(&self) -> usize {
         self.pod

@@ -450,9 +450,6 @@ impl ServerState {
         if call.is_survey() {
             return super::survey::answer(&self.cluster, &call);
         }
-        if call.measures_files() {
-            return (self.cluster.measure)(&self.cluster, &call);
-        }
         if call.reads_log_file() {
             return prints(self.cluster.log_file);
         }

@@ -3,6 +3,8 @@
 use std::fmt::Write;
 use std::path::Path;
 
+use serde_json::Value;
+
 use crate::cluster::Cluster;
 use crate::exec::{Answer, Call, exits, prints};
 
@@ -14,12 +16,13 @@ use crate::exec::{Answer, Call, exits, prints};
 /// - `server PATH`, a directory that the engine reports
 /// - `endless PATH`, a mount with too many files to list
 pub(crate) fn answer(cluster: &Cluster, call: &Call) -> Option<Answer> {
-    let declared: Vec<(&str, &str)> = (call.args().into_iter())
-        .filter_map(|argument| argument.split_once('='))
-        .collect();
-    let on_pvcs = declared.iter().filter(|(kind, _)| *kind == "kept");
-    let usual: Vec<String> = on_pvcs
-        .map(|(_, path)| format!("{path}/store 1 open"))
+    let Some(bytes) = (cluster.stored_bytes)(cluster, call) else {
+        return exits(1, "I/O error");
+    };
+    let declared = call.args();
+    let usual: Vec<String> = (declared.iter())
+        .filter(|path| is_on_pvc(cluster, call, path))
+        .map(|path| format!("{path}/store {} open", bytes >> 10))
         .collect();
     let lines: Vec<&str> = match cluster.survey {
         Some("") => return exits(127, "sh: not found"),
@@ -28,7 +31,7 @@ pub(crate) fn answer(cluster: &Cluster, call: &Call) -> Option<Answer> {
     };
     let with = |word: &'static str| lines.iter().filter_map(move |line| line.strip_prefix(word));
 
-    let mut mounts: Vec<&str> = declared.iter().map(|(_, path)| *path).collect();
+    let mut mounts = declared;
     mounts.extend(with("volume ").chain(["/"]));
     let mut output = "//started 1000\n".to_owned();
     for mount in &mounts {
@@ -54,4 +57,21 @@ pub(crate) fn answer(cluster: &Cluster, call: &Call) -> Option<Answer> {
         writeln!(output, "//directory {directory}").unwrap();
     }
     prints(output + "//end\n")
+}
+
+fn is_on_pvc(cluster: &Cluster, call: &Call, path: &str) -> bool {
+    let Some(pod) = cluster.find(&format!("pods/{}", call.pod)) else {
+        return false;
+    };
+    let items = |list: &Value| list.as_array().cloned().unwrap_or_default();
+    let mut pvcs = items(&pod["spec"]["volumes"]);
+    pvcs.retain(|volume| volume["persistentVolumeClaim"].is_object());
+    let containers = items(&pod["spec"]["containers"]);
+    let mut mounts = containers
+        .iter()
+        .flat_map(|one| items(&one["volumeMounts"]));
+    mounts.any(|mount| {
+        mount["mountPath"].as_str().map(Path::new) == Some(Path::new(path))
+            && pvcs.iter().any(|pvc| pvc["name"] == mount["name"])
+    })
 }

@@ -87,7 +87,7 @@ impl StatefulSet {
         stdout_of(self.pods[ordinal].run(&probe.argv, ""))
     }
 
-    /// Compares the rows of the second and the third member with those of the first.
+    /// Compares the rows of the second and the third member with the first one's rows.
     pub(crate) fn compare_rows(&self) -> Vec<RowComparison> {
         let servers: Vec<_> = self
             .models

@@ -159,8 +159,8 @@ impl Templates<'_> {
     }
 }
 
-/// Whether the mounts of a pod show where the data of its member is. Those of a pod that has never
-/// been ready may be the mistake that the next template corrects, unless earlier pods had them too.
+/// Whether the mounts of a pod show where the data of its member is. If the pod has never been
+/// ready, the next template may correct wrong mounts, unless earlier pods had those mounts too.
 /// A return to the revision that all members had last is such a correction too.
 pub(super) fn shows_data_place(set: &Workload, ordinal: &OrdinalContext<'_>) -> bool {
     let Some(pod) = ordinal.pod else {

@@ -80,7 +80,13 @@ impl<'a> KeptVolumes<'_, 'a> {
             let uid = earlier.meta.labels.get(SUCCESSOR_LABEL)?;
             all.iter().find(|one| one.meta.uid.as_str() == uid)
         };
-        let later = move |heir: &&'a Volume| next(heir).filter(|_| labelled(heir).passes_data_on());
+        let later = move |heir: &&'a Volume| {
+            if labelled(heir).passes_data_on() {
+                next(heir)
+            } else {
+                None
+            }
+        };
         // Labels that somebody has changed may form a cycle.
         std::iter::successors(next(volume), later).take(all.len())
     }

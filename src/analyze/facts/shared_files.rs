@@ -280,9 +280,9 @@ fn server_of<'a>(
     topology: &Topology,
     pod: &'a Pod,
 ) -> Option<Server<'a>> {
-    let member = topology.member(&pod.name());
-    let member = member.filter(|_| pod.meta.namespace == set.meta.namespace);
-    let (container, files) = if let Some(member) = member {
+    let (container, files) = if pod.meta.namespace == set.meta.namespace
+        && let Some(member) = topology.member(&pod.name())
+    {
         (engines::server(engine, set, pod)?, server_files::of(member))
     } else {
         let mut own_set = Workload::default();

@@ -1,7 +1,7 @@
 # Functions with which an engine reports where its server keeps data, transaction logs and archives. They need no login.
 
 # Reports the paths that exist as directories, without their symbolic links. A path that does not exist may be the start of the names of
-# files, as that of a binary log is.
+# files, as for a binary log.
 at() {
   for place; do
     if [ -d "$place" ]; then

@@ -1,11 +1,13 @@
 # Lists the files on each writable mount of this container, and those that it has written to its own layer. It prints no content.
-# Each argument is a mount path of the pod: `kept=PATH` for a volume that outlasts the pod, and `own=PATH` for any other.
+# Each argument is a mount path of the pod.
 # Every line begins with two slashes. No path has them, so a line break in the name of a file cannot forge a line.
 for program in find xargs stat head ls sed sort tr date; do
   command -v "$program" >/dev/null || no_client "$program: not found"
 done
 export LC_ALL=C
 exec 3>&1
+max_entries=10000
+max_path_bytes=262144
 
 # The kubelet creates this file for each start of a container.
 start=/dev/termination-log
@@ -13,11 +15,11 @@ start=/dev/termination-log
 started=$(stat -c %Y "$start") || failed "the start of the container is unknown"
 echo "//started $started"
 
-# Lists what `find` selects on the mount $1 with the further arguments, up to $2 bytes of names. Only a complete list ends with /dev/null.
+# Lists what `find` selects on the mount $1 with the further arguments, up to both limits. Only a complete list ends with /dev/null.
 # `find` writes to the pipe itself, and also names directories and empty files, so it ends as soon as `head` has enough.
 list() {
-  directory=$1 limit=$2
-  shift 2
+  directory=$1
+  shift
   set -- -name lost+found -prune -o "$@" -print0
   # -xdev enters a mount that is on the same disk of the node.
   while read -r _ _ _ _ inner _; do
@@ -25,7 +27,8 @@ list() {
     case $inner in "${directory%/}"/?*) set -- -path "$inner" -prune -o "$@" ;; esac
   done </proc/self/mountinfo
   errors=$({
-    { find "$directory" -xdev "$@"; printf '/dev/null\0'; } | head -c "$limit" | xargs -0 stat -c '//entry %A %s %Y %Z %n' >&3
+    { find "$directory" -xdev "$@"; printf '/dev/null\0'; } | head -c $max_path_bytes |
+      xargs -0 stat -c '//entry %A %s %Y %Z %n' | head -n $max_entries >&3
   } 2>&1 </dev/null)
   case $errors in *'Permission denied'*) echo //denied ;; esac
 }
@@ -36,26 +39,23 @@ while read -r _ _ _ _ path options _; do
   case $options in ro | ro,*) continue ;; esac
   case $path in *\\*) path=$(printf %b "$path") ;; esac
   printf '//mount %s\n' "$path"
-  limit=262144
-  for argument in "$@"; do
-    declared=${argument#*=}
+  for declared in "$@"; do
     # The path in the pod may lead through a symbolic link.
     # shellcheck disable=SC3013 # dash, bash and BusyBox have it
     if [ "$declared" = "$path" ] || { [ "$declared" -ef "$path" ] && [ "$(cd -P "$declared" && pwd)" = "$path" ]; }; then
       printf '//declared %s\n' "$declared"
-      case $argument in kept=*) limit=65536 ;; esac
     fi
   done 2>/dev/null
-  list "$path" "$limit"
+  list "$path"
 done </proc/self/mountinfo
 
 # The layer has the whole image. Only the time of the last status change shows a file that was copied with its old date, but BusyBox
 # cannot search for that.
 echo '//mount /'
 if [ "$start" != /etc/hostname ] && find "$start" -cnewer "$start" 2>/dev/null; then
-  list / 262144 -cnewer "$start"
+  list / -cnewer "$start"
 else
-  list / 262144 -mmin "-$((($(date +%s) - started) / 60 + 2))"
+  list / -mmin "-$((($(date +%s) - started) / 60 + 2))"
 fi
 
 # A server is among the oldest processes, and may have thousands of children.

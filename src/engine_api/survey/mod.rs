@@ -7,7 +7,7 @@ use std::path::Path;
 use jiff::Timestamp;
 
 use super::script::probe_argv;
-use crate::model::{Answer, ContainerSpec, File, Files, Pod, Probe};
+use crate::model::{Answer, ContainerSpec, File, Files, Probe};
 
 const FILES: &str = include_str!("files.sh");
 pub(crate) const DIRECTORIES: &str = include_str!("directories.sh");
@@ -25,14 +25,9 @@ pub(crate) fn script(directories: &str) -> String {
     format!("{FILES}{functions}{directories}\necho //end\n")
 }
 
-pub(crate) fn probe(pod: &Pod, container: &ContainerSpec, directories: &str) -> Probe {
-    let argument = |(volume, path): &(String, String)| {
-        let is_own = pod.ephemeral_volume(volume).is_some();
-        let kind = if is_own { "own" } else { "kept" };
-        format!("{kind}={}", path.trim_end_matches('/'))
-    };
-    let arguments: Vec<String> = container.writable_mounts().map(argument).collect();
-    let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
+pub(crate) fn probe(container: &ContainerSpec, directories: &str) -> Probe {
+    let mounts = container.writable_mounts();
+    let arguments: Vec<&str> = mounts.map(|(_, path)| path.trim_end_matches('/')).collect();
     Probe {
         id: "survey",
         container: container.name.clone(),
@@ -92,7 +87,7 @@ fn time(seconds: &str) -> Option<Timestamp> {
     Timestamp::from_second(seconds.parse().ok()?).ok()
 }
 
-/// Adds a line of `stat`, if it is about a file that is not empty.
+/// Adds a line of `stat`, if it is about a regular file.
 fn add_entry(files: &mut Files, entry: &str) -> Option<()> {
     let [mode, bytes, modified, changed, path] = entry.splitn(5, ' ').collect::<Vec<_>>()[..]
     else {
@@ -101,16 +96,21 @@ fn add_entry(files: &mut Files, entry: &str) -> Option<()> {
     let bytes = bytes.parse().ok()?;
     if path == LAST_ENTRY {
         files.is_partial = false;
-    } else if mode.starts_with('-') && bytes > 0 {
+    } else if mode.starts_with('-') {
         let changed = time(changed)?;
-        files.list.push(File {
+        let file = File {
             path: path.to_owned(),
             bytes,
             // A program may give a file any date.
             modified: time(modified).unwrap_or(changed),
             changed,
             is_open: false,
-        });
+        };
+        if bytes == 0 {
+            files.empty.push(file);
+        } else {
+            files.list.push(file);
+        }
     }
     Some(())
 }

@@ -12,7 +12,7 @@ end_without_spares() {
   if has_started_with_aof; then
     if [ -e "$snapshot_mark" ] && [ "$appendonly" = yes ]; then rm -f "$snapshot"; fi
   elif [ -e "$aof_mark" ] && [ "$appendonly" = no ]; then
-    # Without save points, the last snapshot is that of an exchange, which has all writes.
+    # Without save points, the last snapshot comes from an exchange, which has all writes.
     if has_ignored_newer_aof && [ -n "$(setting save)" ]; then end_with_older_data; fi
     delete_aof
   fi

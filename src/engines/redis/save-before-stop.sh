@@ -19,7 +19,7 @@ echo running >"$state.saved"
 if [ "$watchers" = sentinels ]; then stop_writes refuse; else stop_writes pause; fi
 save_snapshot
 case $persistence in *rdb_changes_since_last_save:[1-9]*)
-  # The snapshot may be that of an earlier attempt, after which somebody has let the writes continue.
+  # The snapshot may come from an earlier attempt, after which somebody has let the writes continue.
   [ ! -e "$state.spare-repeated" ] || give_up "scripts or modules still change its data: stop their clients first"
   : >"$state.spare-repeated"
   again "its data has changed during the snapshot" ;;

@@ -66,8 +66,6 @@ fn other_commands() -> Vec<(String, Vec<String>)> {
         "print_inner_mounts /data",
     ];
     commands.push(("inner-mounts".to_owned(), Script::assemble(&mounts, &[])));
-    let measure = probe_argv(crate::engine_api::measure::SCRIPT, &[]);
-    commands.push(("measure".to_owned(), measure));
     for (number, script) in postgres::PROMOTION_PROBES.into_iter().enumerate() {
         commands.push((
             format!("postgres.promotion-probe-{number}"),

@@ -5,9 +5,8 @@ use std::time::Duration;
 
 use super::LiveCluster;
 use crate::cluster::ClusterError;
-use crate::collect::{Probing, ReadRequest, measure_members};
-use crate::engine_api::measure::Detail;
-use crate::model::{Amount, ClaimName, Pod, PodName, Snapshot, Workload};
+use crate::collect::{Probing, ReadRequest, survey_members};
+use crate::model::{Amount, ClaimName, Pod, PodName, Snapshot};
 use crate::plan::{Check, RequiredReads, Stage};
 use crate::planner::{self, FilesFate};
 
@@ -29,11 +28,10 @@ impl LiveCluster<'_> {
         let Some(stopped) = &self.plan.stopped else {
             return;
         };
-        let is_member = |_: &Workload, pod: &Pod| pod.name() == stopped.name;
-        measure_members(self.cluster, request, snapshot, Detail::Writes, is_member).await;
+        let is_member = |pod: &Pod| pod.name() == stopped.name && pod.is_ready();
+        survey_members(self.cluster, request, snapshot, is_member).await;
 
-        let mut all = snapshot.pods.iter();
-        let has_started = all.any(|pod| pod.name() == stopped.name && pod.is_ready());
+        let has_started = snapshot.pods.iter().any(is_member);
         self.files_doubt
             .replace(match planner::files_fate(self.plan, snapshot) {
                 Some(FilesFate::Doubtful(why)) if has_started => Some(why),
@@ -79,15 +77,8 @@ impl LiveCluster<'_> {
             probe: Probing::Within(RECORD_TIMEOUT),
             ..self.read_request(pods())
         };
-        let is_member = |_: &Workload, pod: &Pod| pod.name() == *member;
-        measure_members(
-            self.cluster,
-            &request,
-            &mut snapshot,
-            Detail::Amounts,
-            is_member,
-        )
-        .await;
+        let is_member = |pod: &Pod| pod.name() == *member && pod.is_ready();
+        survey_members(self.cluster, &request, &mut snapshot, is_member).await;
         Ok(snapshot.measurements.pop().map_or_default(|one| one.claims))
     }
 }

@@ -4,6 +4,8 @@
 //! there are three results. Only a loss that compaction cannot explain fails the run. A smaller one
 //! is a doubt: the run warns, and an old volume stays protected.
 
+use itertools::Itertools;
+
 use crate::engine_api::Engine;
 use crate::model::{Amount, FileMark, Measurement, PodName, Verdict, WrittenFile, WrittenPlaces};
 use crate::phrase::Quote;
@@ -19,10 +21,6 @@ const MIN_LOST_BYTES: u64 = 1 << 20;
 /// A smaller difference may be a lock file, or a line of a setting.
 const MIN_DOUBTED_BYTES: u64 = 1 << 10;
 
-/// The number of files that the probe lists for one PVC. If it has listed that many, the member may
-/// have written to further directories.
-const MAX_LISTED_FILES: usize = 200;
-
 /// The number of files that a plan stores.
 const MAX_MARKS: usize = 16;
 
@@ -36,7 +34,7 @@ pub enum FilesFate {
 
 /// Whether only its files show that a member has kept its data. No other member refills it, and its
 /// engine has no check of its own.
-pub fn compares_files(engine: &Engine, is_alone: bool) -> bool {
+fn compares_files(engine: &Engine, is_alone: bool) -> bool {
     engine.is_generic() || (engine.promoter.is_none() && is_alone)
 }
 
@@ -56,12 +54,12 @@ pub(crate) fn check_after_start(situation: &Situation<'_>, member: &PodName) -> 
 }
 
 fn details(measured: &Measurement) -> EarlierFiles {
-    let written = written_data(measured);
-    let marks: Vec<_> = written.iter().map(|file| file.mark()).collect();
+    let written = &measured.written;
+    let marks: Vec<_> = written.iter().map(WrittenFile::mark).collect();
+    let namesakes = marks.iter().counts_by(|mark| &mark.name);
     let mut files = Vec::new();
     for (file, mark) in written.iter().zip(&marks) {
-        let namesakes = marks.iter().filter(|other| other.name == mark.name);
-        if file.is_on_claim && namesakes.count() == 1 && files.len() < MAX_MARKS {
+        if file.is_on_claim && namesakes[&mark.name] == 1 && files.len() < MAX_MARKS {
             files.push(mark.clone());
         }
     }
@@ -75,21 +73,6 @@ fn details(measured: &Measurement) -> EarlierFiles {
             is_only_on_claims: !written.is_empty() && written.iter().all(|one| one.is_on_claim),
         },
     }
-}
-
-/// The written files without those that say nothing about the place of the data.
-fn written_data(measured: &Measurement) -> Vec<&WrittenFile> {
-    let is_incidental = |path: &str| {
-        let endings = [".log", ".out", ".pid", ".lock", ".pyc"];
-        let directories = ["/log/", "/logs/", "/.cache/", "/hsperfdata_"];
-        // The kubelet and start scripts write to these at each start.
-        let roots = ["/etc/", "/run/", "/var/run/"];
-        endings.iter().any(|ending| path.ends_with(ending))
-            || roots.iter().any(|root| path.starts_with(root))
-            || directories.iter().any(|name| path.contains(name))
-    };
-    let written = measured.written.iter();
-    written.filter(|file| !is_incidental(&file.path)).collect()
 }
 
 /// Judges [`MemberIs::WithItsFiles`].
@@ -188,13 +171,12 @@ fn has_shrunk(before: Amount, after: Amount, has_engine: bool) -> bool {
 
 /// Notices a server that leaves its files where they are, and writes somewhere else.
 fn compare_places(member: &PodName, before: &WrittenPlaces, now: &Measurement) -> FilesFate {
-    let listed = now.written.iter().filter(|file| file.is_on_claim);
-    if listed.count() >= MAX_LISTED_FILES || now.total().is_partial {
+    if now.total().is_partial {
         return FilesFate::Kept;
     }
 
-    let written = written_data(now);
-    let marks: Vec<_> = written.iter().map(|file| file.mark()).collect();
+    let written = &now.written;
+    let marks: Vec<_> = written.iter().map(WrittenFile::mark).collect();
     let mut fate = FilesFate::Kept;
     for (file, mark) in written.iter().zip(&marks) {
         let Some(earlier) = before.files.iter().find(|one| one.name == mark.name) else {
@@ -342,11 +324,10 @@ mod tests {
     #[test]
     fn a_server_that_writes_somewhere_else_is_noticed() {
         let store = ("/data/a/store", MI);
-        let cases: [(&[_], &[_], _); 9] = [
+        let cases: [(&[_], &[_], _); 8] = [
             (&[store], &[store], "kept"),
             (&[store], &[], "kept"),
             (&[store], &[("/data/started", 9)], "kept"),
-            (&[store], &[("/var/log/app", 9)], "kept"),
             (&[store, ("/work/store", 9)], &[("/work/store", 9)], "kept"),
             (&[store], &[("/work/store", 9)], "lost"),
             (&[store], &[("/work/store", MI)], "doubtful"),

@@ -91,7 +91,7 @@ pub(crate) fn check_privileged_accounts(
     let PrivilegedAccounts { names, privileges } =
         situation.with_answers(|answers| find(answers, primary))?;
 
-    // A replica that is still to be added gets volumes like those of the primary.
+    // A replica that is still to be added gets the same kind of volumes as the primary.
     let is_candidate = |pod: &&PodName| match successor {
         Some(successor) => *pod == successor,
         None => *pod != primary || situation.is_alone(),

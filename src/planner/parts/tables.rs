@@ -95,7 +95,7 @@ fn check_compared(situation: &Situation<'_>, replica: &PodName) -> Option<Object
     let why = rows_of(situation, replica)?.failure.as_ref()?;
     let objection = Rule::ConfigurationUnread
         .unknown(why)
-        .requirement("the rows of a replica must be compared with those of the primary");
+        .requirement("the rows of a replica must be compared with the primary's rows");
     Some(objection.fix("if a server was busy, or a table was locked, try again"))
 }
 

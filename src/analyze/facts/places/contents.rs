@@ -82,7 +82,7 @@ impl Contents {
             is_refilled,
             is_data_on_pvc,
         } = surroundings;
-        // Beside the real data, the files of a database under /tmp are a dump.
+        // If the real data is on a PVC, the files of a database under /tmp are a dump.
         let has_database = self.has_settled_database || (self.has_database && !is_data_on_pvc);
         if self.has_server_directory || (has_database && !is_refilled) {
             Answer::NeedsOverride
@@ -175,7 +175,7 @@ impl Mount<'_> {
             Origin::ImageVolume => {
                 file.modified < started && file.changed.duration_since(started) <= COPY_TIME
             }
-            // BusyBox searches by minutes, so it also lists those of an image that was just built.
+            // BusyBox searches by minutes, so it also lists the files of a very new image.
             Origin::Layer => file.changed < started,
             Origin::Empty | Origin::InitContainer | Origin::Lasting => false,
         }
@@ -199,7 +199,7 @@ impl Mount<'_> {
         if filled.any(|path| file.path.starts_with(path)) {
             return file.changed.duration_since(served) <= COPY_TIME;
         }
-        // Times are whole seconds, and an init container often ends in that of the start.
+        // Times are whole seconds, and an init container often exits in the second of the start.
         file.changed < served || (has_init && file.changed == started)
     }
 
@@ -211,9 +211,11 @@ impl Mount<'_> {
             Some(state) if let Phase::Running { since } = state.now => since,
             Some(_) | None => None,
         };
-        let ready = self.pod.condition("Ready").filter(|_| self.pod.is_ready());
-        let times = [running, ready.and_then(|ready| ready.since)];
-        let times = times.into_iter().flatten();
+        let ready = match self.pod.condition("Ready") {
+            Some(ready) if self.pod.is_ready() => ready.since,
+            Some(_) | None => None,
+        };
+        let times = [running, ready].into_iter().flatten();
         times
             .filter(|time| is_soon_after(*time, started))
             .fold(started, Timestamp::max)

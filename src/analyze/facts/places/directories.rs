@@ -1,4 +1,4 @@
-//! Judges the directories of a member beside its PVCs: its other volumes, the volumes of its
+//! Judges the directories of a member outside its PVCs: its other volumes, the volumes of its
 //! images, and the layers of its containers.
 
 use std::collections::BTreeMap;
@@ -249,7 +249,7 @@ impl Surveyed<'_> {
                 has_directory,
                 has_init,
                 is_refilled: surroundings.is_refilled,
-                // A directory of the node is mounted so that its files last, also beside a PVC.
+                // A directory of the node is mounted so that its files last, even with a PVC.
                 claims: if has_directory || is_host_path {
                     Claims::Unused
                 } else {

@@ -1,9 +1,12 @@
-//! Which places of a member, beside its PVCs, a plan names if it deletes them, and which of them
+//! Which directories outside a member's PVCs a plan names if it deletes them, and which of them
 //! hold data. None of this needs a login, or the role of the member.
 
+mod amounts;
 mod contents;
 mod directories;
 mod names;
+
+pub(crate) use amounts::measurement;
 
 use super::leadership::is_receiving;
 use crate::engine_api::Engine;
@@ -148,7 +151,7 @@ impl Surveyed<'_> {
         is_named.then(|| self.place(PlaceKind::Memory, String::new(), content))
     }
 
-    /// Those of a replica come from its primary, which `status` compares it with.
+    /// A replica gets them from its primary, and `status` compares the two.
     fn unsaved_entries(&self) -> Vec<DataPlace> {
         let member = self.pod.name();
         let Some(configuration) = self.topology.configuration_of(&member) else {

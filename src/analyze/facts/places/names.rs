@@ -35,6 +35,7 @@ const TRANSACTION_WORDS: &[&str] = &[
     "txlog",
     "txn",
     "wal",
+    "xlog",
 ];
 
 /// Whether the path is in a directory that is meant for temporary files. Data may be there too.
@@ -53,7 +54,7 @@ pub(super) fn is_log_path(path: &str) -> bool {
 pub(super) fn is_log_or_temporary(path: &str) -> bool {
     let name = file_name(path);
     let extension = name.rsplit_once('.').map_or("", |(_, last)| last);
-    // A lock beside a transaction log is no part of it.
+    // A lock file in the directory of a transaction log is no part of that log.
     if ["lck", "lock", "pid"].contains(&extension) {
         return true;
     }
@@ -66,6 +67,34 @@ pub(super) fn is_log_or_temporary(path: &str) -> bool {
     is_named && !is_transaction_log(path)
 }
 
+/// Whether a file says nothing about the place of the data.
+pub(super) fn is_incidental(path: &str) -> bool {
+    // The kubelet and start scripts write to these at each start.
+    let roots = ["/etc/", "/run/", "/var/run/"];
+    is_log_path(path)
+        || is_log_or_temporary(path)
+        || path.contains("/.cache/")
+        || roots.iter().any(|root| path.starts_with(root))
+}
+
+/// Whether a server may replay or discard a file at its start: a log of any kind, a temporary file
+/// or a cache.
+pub(super) fn is_discardable(path: &str) -> bool {
+    let name = file_name(path);
+    is_log_or_temporary(path)
+        || [TRANSACTION_WORDS, LOG_DIRECTORIES, TEMPORARY_NAMES]
+            .into_iter()
+            .any(|words| has_word(path, words))
+        || ["bin.0", "relay.0", "ib_logfile"]
+            .into_iter()
+            .any(|part| name.contains(part))
+}
+
+fn has_word(path: &str, words: &[&str]) -> bool {
+    let mut parts = path.split(|c: char| !c.is_ascii_alphanumeric());
+    parts.any(|part| words.iter().any(|word| word.eq_ignore_ascii_case(part)))
+}
+
 fn is_transaction_log(path: &str) -> bool {
     let name = file_name(path);
     // 000003.log, mysql-bin.000001, and the segments of PostgreSQL
@@ -73,11 +102,7 @@ fn is_transaction_log(path: &str) -> bool {
         part.len() >= 6 && part.starts_with("00") && part.chars().all(|c| c.is_ascii_hexdigit())
     });
     let is_of_zookeeper = path.contains("/version-2/");
-    let mut words = path.split(|c: char| !c.is_ascii_alphanumeric());
-    is_numbered
-        || is_of_zookeeper
-        || is_of_database(path)
-        || words.any(|word| TRANSACTION_WORDS.contains(&word.to_ascii_lowercase().as_str()))
+    is_numbered || is_of_zookeeper || is_of_database(path) || has_word(path, TRANSACTION_WORDS)
 }
 
 /// Whether it is one of the files by which a database is known.
@@ -127,6 +152,28 @@ mod tests {
             "/srv/catalog",
         ] {
             assert!(!is_log(path), "{path}");
+        }
+    }
+
+    #[test]
+    fn a_server_may_discard_its_logs_but_not_its_numbered_data_files() {
+        for path in [
+            "/wal/00000007",
+            "/pg_wal/000000010000000000000003",
+            "/000003.log",
+            "/mysql-bin.000001",
+            "/#innodb_redo/#ib_redo9",
+            "/cache/a",
+        ] {
+            assert!(is_discardable(path), "{path}");
+        }
+        for path in [
+            "/000003.sst",
+            "/01HX/chunks/000001",
+            "/catalog",
+            "/dump.rdb",
+        ] {
+            assert!(!is_discardable(path), "{path}");
         }
     }
 }

@@ -388,8 +388,8 @@ impl ReplicationCheck<'_, '_> {
     fn primary_of(&self, member: &Member) -> Option<&Member> {
         let has_same_id =
             |primary: &&Member| member.system_id.is_some() && primary.system_id == member.system_id;
-        let mut own = self.topology.primaries().filter(has_same_id);
-        own.next().filter(|_| own.next().is_none())
+        let own = self.topology.primaries().filter(has_same_id);
+        own.exactly_one().ok()
     }
 
     /// The command that makes the other members replicate from this one.

@@ -500,10 +500,10 @@ pub(in crate::execute) async fn delete_volume(
 /// would show that the database has their data.
 async fn pass_on_predecessors(bindings: Bindings<'_>, volume: &Pv) -> Result<(), ClusterError> {
     let data = RetainedData::from_label(volume.label(RETAINED_DATA_LABEL));
-    let Some(successor) = volume
-        .label(SUCCESSOR_LABEL)
-        .filter(|_| data.passes_data_on())
-    else {
+    if !data.passes_data_on() {
+        return Ok(());
+    }
+    let Some(successor) = volume.label(SUCCESSOR_LABEL) else {
         return Ok(());
     };
     let volumes = bindings.volumes();

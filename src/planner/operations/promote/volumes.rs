@@ -1,4 +1,4 @@
-//! The volumes that two members exchange: whether each member can start with those of the other,
+//! The volumes that two members exchange: whether each member can start with the other's volumes,
 //! and the steps that rebind them.
 
 use super::{Promote, capacity};

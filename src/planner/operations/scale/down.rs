@@ -290,7 +290,11 @@ fn removal_phases(
     to: u32,
 ) -> [Phase; 4] {
     let is_data_kept = !request.delete_pvcs && !removal.drains_data && !row.claims.is_empty();
-    let last_save = downtime::last_save(situation, &row.pod).filter(|_| is_data_kept);
+    let last_save = if is_data_kept {
+        downtime::last_save(situation, &row.pod)
+    } else {
+        None
+    };
     let Removal {
         mut before,
         still_empty,

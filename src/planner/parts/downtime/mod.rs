@@ -116,8 +116,10 @@ pub(crate) fn objections(situation: &Situation<'_>, member: &PodName) -> Vec<Obj
 
 /// How a member that stops for good saves the writes that it has only in memory.
 pub(crate) fn last_save(situation: &Situation<'_>, member: &PodName) -> Option<LastSave> {
-    let save = ask_engine(situation, member, Returns::Later).save;
-    save.filter(|_| !is_server_down(situation, member))
+    if is_server_down(situation, member) {
+        return None;
+    }
+    ask_engine(situation, member, Returns::Later).save
 }
 
 fn ask_engine(situation: &Situation<'_>, member: &PodName, returns: Returns) -> Maintenance {
@@ -144,11 +146,12 @@ impl<'s> Downtime<'s> {
         let name = &member.name;
         let mut maintenance = ask_engine(situation, name, member.returns);
         if !member.is_working {
+            // A server that responds has data to lose, even if its pod is not ready.
+            if is_server_down(situation, name) {
+                maintenance.save = None;
+            }
             maintenance = Maintenance {
-                // A server that responds has data to lose, even if its pod is not ready.
-                save: maintenance
-                    .save
-                    .filter(|_| !is_server_down(situation, name)),
+                save: maintenance.save,
                 reconnect: maintenance.reconnect,
                 clean_up: maintenance.clean_up,
                 ..Maintenance::default()

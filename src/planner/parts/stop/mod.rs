@@ -45,7 +45,7 @@ pub(crate) fn may_stop(
     found
 }
 
-/// Keeps those of a command's objections that still apply after the engine's steps before the stop.
+/// Keeps the objections that still apply after the engine's steps before the stop.
 pub(crate) fn once_prepared(row: &Row, found: &mut Vec<Objection>) {
     found.retain(|objection| table::applies_once_prepared(row, objection.rule));
 }

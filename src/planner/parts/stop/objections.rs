@@ -1,5 +1,5 @@
-//! All reasons against stopping a member: those of the column SAFE, and those that only a command
-//! needs.
+//! All reasons against stopping a member: the ones in the column SAFE, and the ones that only a
+//! command needs.
 
 use super::table::{Case, Stop, Topic, topic};
 use crate::analyze::facts::{PodState, Row};

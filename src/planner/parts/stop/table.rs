@@ -95,7 +95,7 @@ fn table(rule: Rule) -> Entry {
     use Topic::{Copies, NextPod, Other, Preparation};
     /// The stops of a running member.
     const RUNNING: &[Stop] = &[Restart, Revert, Rebind, Debug, Drain, Move, Rebuild];
-    /// Those of them after which it has its own data.
+    /// The stops after which the member has its own data.
     const WITH_DATA: &[Stop] = &[Restart, Revert, Rebind, Debug, Drain, Move];
 
     match rule {

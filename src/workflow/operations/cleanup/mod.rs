@@ -10,8 +10,7 @@ use serde_json::json;
 pub(crate) use self::all::run_for_all;
 use self::deleted::with_leftovers;
 use crate::cluster::{Cluster, ClusterError, RequestMode};
-use crate::collect::measure_members;
-use crate::engine_api::measure::Detail;
+use crate::collect::survey_members;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::JournalLocation;
 use crate::model::{Namespace, Pod, Snapshot, Workload};
@@ -50,7 +49,7 @@ pub(crate) async fn run(runner: Runner<'_>, name: &Name) -> Result<(), Failure> 
         }
     }
 
-    // The volumes that one StatefulSet must keep do not block those of the others.
+    // The volumes that one StatefulSet must keep do not block the other StatefulSets.
     let last = refusals.pop_if(|_| !outcomes.contains(&Outcome::Planned));
     for refusal in &refusals {
         print_refusal(runner, refusal);
@@ -129,11 +128,9 @@ async fn clean(runner: Runner<'_>, set: &Workload, selection: Cleanup) -> Result
         let mut snapshot = reader.read().await?;
         require_no_stale_hold(&snapshot, &journals.workload)?;
         let compared = planner::members_to_measure(&reader.situation(&snapshot)?, &request);
-        let is_compared = |_: &Workload, pod: &Pod| compared.contains(&pod.name());
+        let is_compared = |pod: &Pod| compared.contains(&pod.name());
         let (cluster, read) = (runner.cluster, reader.request());
-        let measuring =
-            measure_members(cluster, &read, &mut snapshot, Detail::Amounts, is_compared);
-        Box::pin(measuring).await;
+        Box::pin(survey_members(cluster, &read, &mut snapshot, is_compared)).await;
 
         let (id, now) = runner.stamp();
         let situation = reader.situation(&snapshot)?;

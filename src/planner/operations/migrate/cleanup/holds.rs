@@ -104,7 +104,8 @@ fn check_only_primary(
             && !situation.is_fenced(other)
     };
     let other = request.stopped_primaries.iter().find(may_be_starting)?;
-    let reason = format!("{other} does not respond, and may start as a primary beside {member}");
+    let reason =
+        format!("{other} does not respond, and may start as a primary in addition to {member}");
     Some(Rule::NotPromoted.unknown(reason).fix(format!(
         "wait for {other}, or make sure that it is a replica"
     )))
