@@ -88,10 +88,11 @@ spec:
         command:
         - bash
         - -c
+        # The official image has no host cache either. With one, the readiness probes would get their node blocked.
         - >-
           exec docker-entrypoint.sh mysqld --server-id=$((100 + ${HOSTNAME##*-})) --report-host="$HOSTNAME.my"
           --gtid-mode=ON --enforce-gtid-consistency=ON --mysqlx=0 --innodb-buffer-pool-size=32M
-          --innodb-redo-log-capacity=16M --relay-log=relay
+          --innodb-redo-log-capacity=16M --relay-log=relay --host-cache-size=0
         env:
         - {name: MYSQL_ROOT_PASSWORD, valueFrom: {secretKeyRef: {name: my, key: root}}}
         - {name: REPLICATION_PASSWORD, valueFrom: {secretKeyRef: {name: my, key: replication}}}

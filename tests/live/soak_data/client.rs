@@ -20,7 +20,7 @@ create() {
   query root "$1" "CREATE DATABASE IF NOT EXISTS shop;
     CREATE TABLE IF NOT EXISTS shop.written (n BIGINT PRIMARY KEY);
     CREATE USER IF NOT EXISTS app IDENTIFIED BY 'not-a-secret', admin IDENTIFIED BY 'not-a-secret';
-    GRANT ALL ON shop.* TO app; GRANT ALL ON *.* TO admin"
+    GRANT ALL ON shop.* TO app; GRANT CREATE USER, RELOAD ON *.* TO admin"
 }
 put() { query "$user" "$1" "INSERT INTO shop.written VALUES ($2)"; }
 rows() { query root "$1" 'SELECT n FROM shop.written'; }"#;
