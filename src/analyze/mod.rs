@@ -18,8 +18,8 @@ pub(crate) mod tests;
 use itertools::Itertools;
 
 use crate::model::{
-    Code, ContainerName, Finding, NodeName, Phase, Pod, PodName, Probe, Recognised, Snapshot,
-    Topology, Uid, Workload, Writes,
+    Code, ContainerName, Finding, NodeName, Phase, Pod, PodName, Probe, Recognised, Severity,
+    Snapshot, Topology, Uid, Workload, Writes,
 };
 use facts::context::{DatabaseContext, SetContext};
 pub use facts::grouping::{group_all, group_by_links, group_by_objects, possible_followers};
@@ -78,7 +78,7 @@ pub fn members_on<'a>(snapshot: &'a Snapshot, node: &NodeName) -> Vec<(&'a Workl
             // A StatefulSet can have thousands of templates, and `volume_of` searches all PVCs.
             .filter(|(_, name)| index.claim(set.meta.namespace.as_str(), name).is_some())
             .filter_map(|(_, name)| snapshot.volume_of(set, &name))
-            .any(|(_, volume)| index.nodes.reach(volume).node() == Some(node.as_str()))
+            .any(|(_, volume)| index.nodes.depends_on(volume, node.as_str()))
     };
     let members = snapshot
         .workloads
@@ -145,7 +145,8 @@ pub fn log_sources(snapshot: &Snapshot, criteria: &Criteria) -> LogSources {
             .pods()
             .any(|pod| crash_looping_container(pod, index.now()).is_some());
         // Its remedy is a migration, whose plan needs the attachments.
-        let shares_node = findings().any(|one| one.code == Code::NodeShared);
+        let shares_node =
+            findings().any(|one| one.code == Code::NodeShared && one.severity != Severity::Note);
         if !acute.is_empty() || restarts || shares_node {
             let witnesses = witnesses(&database, &recognised.engine, &acute);
             sources.witnesses.push(witnesses);

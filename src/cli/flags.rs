@@ -331,6 +331,7 @@ impl TemplateFlags {
             keeps_template: self.only_pvcs,
             bytes,
             class,
+            access_mode: None,
         }
     }
 }

@@ -632,6 +632,8 @@ fn needs_events(snapshot: &Snapshot) -> bool {
             .workloads
             .iter()
             .any(|set| set.status.replicas < set.replicas)
+        // Such a pod counts in the status, and can hide a missing one.
+        || members(snapshot).any(|(set, pod)| !set.has_member(&pod.meta.name))
 }
 
 /// Reads the events that explain missing pods and volumes, always with two lists.

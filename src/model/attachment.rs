@@ -33,6 +33,8 @@ pub struct CsiNode {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CsiDriver {
     pub name: String,
+    /// What the driver calls the node.
+    pub node_id: String,
     /// The maximum number of volumes that it can attach; `None` if it reports no limit.
     pub limit: Option<u32>,
 }

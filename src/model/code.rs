@@ -119,6 +119,8 @@ pub enum Code {
     PodNotOwned,
     /// An ordinal has no pod.
     PodMissing,
+    /// A pod still exists although its ordinal is out of range.
+    PodOutOfRange,
     /// A rollout is stuck.
     RolloutStuck,
     /// The server of the pod template cannot open the data of the running ones.
@@ -371,6 +373,7 @@ impl Code {
                 | Self::PodRestarting
                 | Self::PodNotReady
                 | Self::PodMissing
+                | Self::PodOutOfRange
                 | Self::ControllerBehind
                 | Self::NetworkPartition
                 | Self::TwoPrimaries

@@ -202,6 +202,11 @@ pub struct Event {
 }
 
 impl Event {
+    /// Whether a quota has refused a creation.
+    pub fn is_about_quota(&self) -> bool {
+        self.message.unmarked().contains("exceeded quota")
+    }
+
     /// Whether its PVC waits only for its pod: first for its creation, then for its node.
     pub fn is_waiting_for_pod(&self) -> bool {
         matches!(

@@ -82,6 +82,7 @@ rules! {
     // The request
     Unsupported: "the engine and the volumes must support the operation";
     Unverified: "untested operations need --unverified";
+    OtherPod: "Kubernetes removes only the pods with the highest ordinals";
     ToZero: "scaling to zero must be requested explicitly";
     ExpectedPrimary: "the primary must be the expected one (--expected-primary)";
 
@@ -217,6 +218,7 @@ rules! {
     Fit: "the data must fit into its volumes";
     Node: "the node of the member must be Ready";
     Target: "the node must be able to run the pod and use its volumes";
+    Together allow Redundancy: "the database must survive the failure of any one node";
     OtherNode allow Placement: "the scheduler must have no other choice than --to";
 
     // Adoption

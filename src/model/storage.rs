@@ -321,16 +321,6 @@ impl Volume {
         self.node_terms.is_empty() || self.node_terms.iter().any(|term| term.matches(node))
     }
 
-    /// Whether it is on no node: any node can mount it, or any node of a zone, also a future one.
-    pub fn is_on_network(&self) -> bool {
-        let is_of_zone = |term: &NodeTerm| {
-            let mut keys = term.labels.iter().map(|requirement| &requirement.key);
-            term.fields.is_empty()
-                && keys.all(|key| key.ends_with("zone") || key.ends_with("region"))
-        };
-        (self.driver().is_some() || self.source == "nfs") && self.node_terms.iter().all(is_of_zone)
-    }
-
     /// Its reclaim policy without a fence.
     pub fn own_reclaim_policy(&self) -> &str {
         self.meta
@@ -406,9 +396,16 @@ pub struct StorageClass {
     /// Whether a volume is pinned to the node that first attaches it, whatever the binding mode is:
     /// `dataLocality: strict-local` of Longhorn.
     pub follows_first_pod: bool,
+    /// Its `allowedTopologies`, of which one must match; empty if it allows all nodes.
+    pub allowed_nodes: Vec<NodeTerm>,
 }
 
 impl StorageClass {
+    /// Whether it may create a volume for a pod on this node.
+    pub fn allows(&self, node: &Node) -> bool {
+        self.allowed_nodes.is_empty() || self.allowed_nodes.iter().any(|term| term.matches(node))
+    }
+
     /// Whether PVCs without a storage class get this one.
     pub fn is_default(&self) -> bool {
         self.meta

@@ -288,6 +288,8 @@ pub enum RolesHave {
 pub enum SafeTo {
     /// Remove the pod of the highest ordinal.
     Remove(PodName),
+    /// Remove these members at once: none of them has ever run.
+    RemoveUnstarted(Vec<PodName>),
     /// Add the pod of the next ordinal.
     Add {
         pod: PodName,

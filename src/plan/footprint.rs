@@ -232,7 +232,7 @@ impl Sequence {
         let copy = match self {
             Self::Rolling(rolling) => rolling.storage.as_ref().map(|storage| &storage.copy),
             Self::Migration { options, .. } => Some(&options.copy),
-            Self::Adoption { .. } => None,
+            Self::Adoption { .. } | Self::Rebuild { .. } => None,
             Self::Drain(drain) => {
                 found.push(Touch::MembersOn(drain.node.as_str()));
                 Some(&drain.options.copy)

@@ -78,7 +78,9 @@ pub use recreation::{
 pub use relocation::{
     NewVolume, RelocatedClaim, Relocation, RelocationNode, Stage, Strategy, VolumeChoice,
 };
-pub use resize::{CopyOptions, ResizeEffect, Resized, Resources, StorageChange, VolumeChange};
+pub use resize::{
+    AccessMode, CopyOptions, ResizeEffect, Resized, Resources, StorageChange, VolumeChange,
+};
 pub use restart::{RestartKind, Revert, RollingRestart};
 pub use run::{JournalEntry, JournalEvent, Progress, ROLES_KNOWN_FOR, Run, RunStatus};
 pub use sequence::{Drain, MigrateOptions, Sequence};

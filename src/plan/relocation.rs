@@ -163,6 +163,9 @@ pub struct NewVolume {
     pub class: String,
     /// Its size, in bytes.
     pub bytes: u64,
+    /// Its only access mode; `None` if it has the modes of the old volume.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub access_mode: Option<super::AccessMode>,
     /// Whether that class has the reclaim policy `Retain`.
     pub is_retained: bool,
 }

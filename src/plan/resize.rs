@@ -25,7 +25,22 @@ pub enum Resized {
     Containers,
 }
 
-/// The new size or class of the PVCs of a `volumeClaimTemplate`.
+/// An access mode with which a member can write to its volume.
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, strum::Display, clap::ValueEnum,
+)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[value(rename_all = "verbatim")]
+pub enum AccessMode {
+    #[value(alias = "RWO")]
+    ReadWriteOnce,
+    #[value(alias = "RWOP")]
+    ReadWriteOncePod,
+    #[value(alias = "RWX")]
+    ReadWriteMany,
+}
+
+/// The new size, class or access mode of the PVCs of a `volumeClaimTemplate`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct VolumeChange {
@@ -38,6 +53,13 @@ pub struct VolumeChange {
     pub bytes: Option<u64>,
     /// The StorageClass; `None` keeps it.
     pub class: Option<String>,
+    /// The only access mode; `None` keeps the present ones.
+    #[serde(
+        default,
+        rename = "accessMode",
+        skip_serializing_if = "Option::is_none"
+    )]
+    pub access_mode: Option<AccessMode>,
 }
 
 impl VolumeChange {
@@ -50,10 +72,13 @@ impl VolumeChange {
         self.templates().contains(&template)
     }
 
-    /// Whether a PVC or a template with this size and class needs no change.
-    pub fn is_met(&self, bytes: Option<u64>, class: Option<&String>) -> bool {
+    /// Whether a PVC or a template with this size, class and access modes needs no change.
+    pub fn is_met(&self, bytes: Option<u64>, class: Option<&String>, modes: &[String]) -> bool {
         self.bytes.is_none_or(|new| bytes == Some(new))
             && self.class.as_ref().is_none_or(|new| class == Some(new))
+            && self
+                .access_mode
+                .is_none_or(|new| modes == [new.to_string()])
     }
 }
 
@@ -65,6 +90,9 @@ impl fmt::Display for VolumeChange {
         }
         if let Some(class) = &self.class {
             parts.push(format!("StorageClass {class}"));
+        }
+        if let Some(mode) = self.access_mode {
+            parts.push(format!("access mode {mode}"));
         }
         f.write_str(&list(&parts))
     }

@@ -19,6 +19,8 @@ pub enum Sequence {
     },
     /// The rebuild of the replicas that an adoption has fenced.
     Adoption { replicas: Vec<PodName> },
+    /// `rebuild` of all fenced members.
+    Rebuild { members: Vec<PodName> },
     /// `drain`. What remains follows from the state of the node.
     Drain(Drain),
 }
@@ -58,6 +60,7 @@ impl Sequence {
             Self::Rolling(rolling) => rolling.kind.noun(),
             Self::Migration { .. } => "migration",
             Self::Adoption { .. } => "adoption",
+            Self::Rebuild { .. } => "rebuild",
             Self::Drain(_) => "drain",
         }
     }

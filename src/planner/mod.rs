@@ -41,6 +41,7 @@ pub use operations::restart::{
 };
 pub use operations::scale::down::{ScaleDown, scale_down};
 pub use operations::scale::kept::rejected_member;
+pub use operations::scale::named::{refuse_other_pod, removed_members};
 pub use operations::scale::up::{ScaleUp, scale_up};
 pub use operations::{adopt, debug, drain, session, snapshot};
 pub use parts::files::{FilesFate, STARTED_EMPTY};

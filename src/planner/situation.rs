@@ -73,7 +73,7 @@ impl<'a> Situation<'a> {
         }
 
         let max_lag_bytes = criteria.max_lag_bytes;
-        let nodes = NodeIndex::new(&snapshot.nodes);
+        let nodes = NodeIndex::new(snapshot);
         let routes = Routes::default();
         let mut situation = Self {
             snapshot,
@@ -261,6 +261,14 @@ impl<'a> Situation<'a> {
         self.statefulsets()
             .find(|set| set.ordinal_of(member).is_some())
             .unwrap_or(self.workload)
+    }
+
+    /// Whether the members of a StatefulSet may have data, unlike arbiters and sentinels.
+    pub fn stores_data(&self, set: &Workload) -> bool {
+        let members = set.ordinals().map(|ordinal| set.pod_name(ordinal));
+        let mut known = members.filter_map(|pod| self.topology.member(&pod));
+        let only_votes = known.any(|member| member.stores_data == Known::Value(false));
+        !only_votes && engines::only_sentinel(&set.template.containers).is_none()
     }
 
     /// Whether a PVC is older than the PVCs of all members that take part in the cluster.
@@ -486,7 +494,7 @@ impl<'a> Situation<'a> {
     pub(super) fn is_on_network(&self, member: &PodName) -> bool {
         let set = self.set_of(member.as_str());
         let mut volumes = self.snapshot.volumes_of(set, member).peekable();
-        volumes.peek().is_some() && volumes.all(|(_, volume)| volume.is_on_network())
+        volumes.peek().is_some() && volumes.all(|(_, volume)| self.nodes.is_on_network(volume))
     }
 
     /// The node that a volume of a member is pinned to.

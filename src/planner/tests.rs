@@ -11,7 +11,7 @@ impl TestCluster {
             sets: vec![(&self.snapshot.workloads[0], self.facts().head)],
             database: self.facts(),
             routes: crate::analyze::facts::route::Routes::default(),
-            nodes: crate::analyze::facts::NodeIndex::new(&self.snapshot.nodes),
+            nodes: crate::analyze::facts::NodeIndex::new(&self.snapshot),
             topology: self.topology.clone(),
             engine: crate::engines::by_name("postgres").expect("PostgreSQL"),
             container: None,

@@ -216,6 +216,10 @@ fn replace_pod(snapshot: &mut Snapshot, name: &str) -> Result<(), String> {
     else {
         return Ok(());
     };
+    if !set.has_member(name) {
+        delete_pods(snapshot, |pod| pod.meta.name == name);
+        return Ok(());
+    }
     let pod_of = |ordinal| {
         snapshot
             .pods

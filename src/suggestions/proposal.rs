@@ -453,6 +453,7 @@ impl Proposals<'_> {
                     others: Vec::new(),
                     bytes: Some(*bytes),
                     class: None,
+                    access_mode: None,
                 };
                 self.storage_objections(set, RestartKind::Expansion, &volume)
             }
@@ -468,6 +469,7 @@ impl Proposals<'_> {
                     others: Vec::new(),
                     bytes: *bytes,
                     class: class.clone(),
+                    access_mode: None,
                 };
                 self.storage_objections(set, RestartKind::Migration, &volume)
             }

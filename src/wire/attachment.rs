@@ -97,6 +97,9 @@ struct CsiNodeSpec {
 struct CsiDriver {
     #[prost(string, tag = "1")]
     name: String,
+    #[prost(string, tag = "2")]
+    #[serde(rename = "nodeID")]
+    node_id: String,
     #[prost(message, optional, tag = "4")]
     allocatable: Option<Allocatable>,
 }
@@ -125,6 +128,7 @@ impl From<CsiDriver> for model::CsiDriver {
         let count = raw.allocatable.and_then(|allocatable| allocatable.count);
         Self {
             name: raw.name,
+            node_id: raw.node_id,
             limit: count.and_then(|count| u32::try_from(count).ok()),
         }
     }

@@ -128,6 +128,16 @@ pub(super) struct Requirement {
     values: Vec<String>,
 }
 
+impl Requirement {
+    pub(super) fn one_of(key: String, values: Vec<String>) -> Self {
+        Self {
+            key,
+            operator: "In".to_owned(),
+            values,
+        }
+    }
+}
+
 impl From<LabelSelector> for model::Selector {
     fn from(raw: LabelSelector) -> Self {
         Self {

@@ -449,6 +449,35 @@ pub(crate) struct StorageClass {
     allow_volume_expansion: bool,
     #[prost(string, tag = "7")]
     volume_binding_mode: String,
+    #[prost(message, repeated, tag = "8")]
+    allowed_topologies: Vec<TopologyTerm>,
+}
+
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
+#[serde(default, rename_all = "camelCase")]
+struct TopologyTerm {
+    #[prost(message, repeated, tag = "1")]
+    match_label_expressions: Vec<TopologyLabel>,
+}
+
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
+#[serde(default, rename_all = "camelCase")]
+struct TopologyLabel {
+    #[prost(string, tag = "1")]
+    key: String,
+    #[prost(string, repeated, tag = "2")]
+    values: Vec<String>,
+}
+
+impl From<TopologyTerm> for model::NodeTerm {
+    fn from(raw: TopologyTerm) -> Self {
+        let labels = raw.match_label_expressions.into_iter();
+        let labels = labels.map(|label| Requirement::one_of(label.key, label.values).into());
+        Self {
+            labels: labels.collect(),
+            fields: Vec::new(),
+        }
+    }
 }
 
 impl Object for StorageClass {
@@ -462,6 +491,7 @@ impl Object for StorageClass {
             waits_for_consumer: self.volume_binding_mode == "WaitForFirstConsumer",
             reclaim_policy: self.reclaim_policy,
             expandable: self.allow_volume_expansion,
+            allowed_nodes: convert_all(self.allowed_topologies),
             follows_first_pod: self
                 .parameters
                 .iter()

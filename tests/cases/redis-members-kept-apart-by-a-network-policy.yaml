@@ -1,6 +1,7 @@
 # the ingress policy admits only cache-client=true, which the replicas lack; their probes ping the master
 # after helm/charts#14915; the objects are our own
 # cause: network-blocked database/cache
+# cause: node-shared pod/cache-master-0
 # shows: port 6379
 apiVersion: v1
 kind: List

@@ -70,9 +70,10 @@ fn plan_scale_down(snapshot: &Snapshot, allowed: &[Allow]) -> Result<Plan, Refus
 /// refused one.
 fn describe_scale_down(snapshot: &Snapshot, allowed: &[Allow]) -> String {
     match plan_scale_down(snapshot, allowed) {
+        // The first note names the removed pod.
         Ok(plan) => ["planned".to_owned()]
             .into_iter()
-            .chain(plan.notes.iter().map(Text::without_flags))
+            .chain(plan.notes[1..].iter().map(Text::without_flags))
             .collect::<Vec<_>>()
             .join("; "),
         Err(refusal) => {

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::migrate::migrate_member;
+use crate::migrate::{TOGETHER, migrate_member};
 use crate::restart::restart;
 use crate::support::{
     BackgroundLoops, Namespace, Running, edited, eventually, plain_set, proves, row, rows, short,
@@ -77,7 +77,7 @@ fn a_node_is_migrated_with_its_shards(namespace: &Namespace, members: usize) {
         before.0.iter().any(|place| place.ends_with("os-data-2")),
         "{before:?}"
     );
-    let done = migrate_member(namespace, "os-data-2", &[]);
+    let done = migrate_member(namespace, "os-data-2", &TOGETHER);
     restart(namespace, "os-data", &["os-data-1"]);
     assert_eq!(
         (places(), settings()),

@@ -194,11 +194,20 @@ fn a_member_without_a_shell_is_migrated(namespace: &Namespace) {
             &["put", &format!("shop/{number}"), "kept"],
         );
     }
-    namespace.refuses(&["migrate", "etcd-1"], &["--helper-image"]);
+    namespace.refuses(&["migrate", "etcd-1"], &["would cost the quorum"]);
+    namespace.refuses(
+        &["migrate", "etcd-1", "--allow", "redundancy"],
+        &["--helper-image"],
+    );
     let done = migrate_member(
         namespace,
         "etcd-1",
-        &["--helper-image", "docker.io/library/busybox:1"],
+        &[
+            "--helper-image",
+            "docker.io/library/busybox:1",
+            "--allow",
+            "redundancy",
+        ],
     );
     namespace.until("etcd", "three voting members", is_healthy);
     assert_eq!(

@@ -12,7 +12,7 @@ const WORKLOADS_PER_SEED: usize = 17;
 const JOBS_PER_WORKLOAD: usize = 4;
 
 /// Test images under names that no engine has, each with the path of its `VOLUME`. The first has
-/// the tools of BusyBox, and the second the GNU tools.
+/// the tools of `busybox`, and the second the GNU tools.
 const IMAGES: [(&str, &str, &str); 2] = [
     ("redis:7", "docker.io/local/plain-busybox:1", "/data"),
     (

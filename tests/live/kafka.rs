@@ -4,7 +4,7 @@
 use serde_json::Value;
 
 use crate::failover::{freeze, thaw};
-use crate::migrate::migrate_member;
+use crate::migrate::{TOGETHER, migrate_member};
 use crate::restart::restart;
 use crate::support::{Namespace, codes, eventually, proves, row, rows, short, workload};
 
@@ -125,7 +125,7 @@ fn unsafe_changes_are_refused(namespace: &Namespace) {
 }
 
 fn a_broker_is_migrated(namespace: &Namespace) {
-    let done = migrate_member(namespace, "kafka-broker-1", &[]);
+    let done = migrate_member(namespace, "kafka-broker-1", &TOGETHER);
     restart(namespace, "kafka-broker", &["kafka-broker-1"]);
     namespace.until("kafka", "five servers in sync", is_healthy);
     has(namespace, "kafka-broker-1", 100);

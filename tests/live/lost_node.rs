@@ -59,6 +59,7 @@ rows! {
     galera_loses_its_first_member_on_a_local_volume: GALERA, LOCAL, [0], Stays;
     patroni_loses_its_leader_on_a_local_volume: PATRONI, LOCAL, [0], Stays;
     etcd_loses_one_of_three_on_a_local_volume: ETCD, LOCAL, [0], Stays;
+    etcd_loses_its_majority_on_local_volumes: ETCD, LOCAL, [0, 2], Stays;
     etcd_loses_two_of_three_on_network_volumes: ETCD, NETWORK, [0, 1], Stays;
     mongodb_loses_its_first_member_on_a_local_volume: MONGODB, LOCAL, [0], Stays;
     cassandra_loses_one_of_three_on_a_network_volume: CASSANDRA, NETWORK, [1], Stays;
@@ -745,6 +746,28 @@ fn printed_taint(namespace: &Namespace, set: &str) -> String {
         let line = lines.find(|line| line.starts_with("kubectl taint "));
         line.map(str::to_owned).ok_or_else(|| screen.clone())
     })
+}
+
+#[test]
+fn one_rebuild_replaces_both_members_of_a_lost_majority() {
+    let namespace = Namespace::new("lost-majority");
+    let nodes = ["node-1", "node-2", "node-3"].map(Node::new);
+    ETCD.install(&namespace, LOCAL, &nodes, &[0, 2]);
+    ETCD.write(&namespace, 0..12);
+    ETCD.until_all_have(&namespace, 0..12);
+
+    let _dead = nodes[0].kill();
+    nodes[0].until_down();
+    nodes[0].backdate_heartbeat();
+    namespace.until("etcd", "the failover", |report| {
+        report["findings"].to_string().contains("--failover")
+    });
+    namespace.job("promote etcd --failover --allow node-off --accept-loss any");
+    let done = namespace.job("rebuild etcd").combined();
+    assert!(done.contains("rebuild of 2 fenced members"), "{done}");
+
+    ETCD.write(&namespace, 12..24);
+    ETCD.until_all_have(&namespace, 0..24);
 }
 
 fn loses_a_node(workload: &Workload, class: &str, lost: &[u32], object: NodeObject) {

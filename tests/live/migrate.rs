@@ -39,6 +39,9 @@ pub(crate) fn other_node(source: &str) -> String {
         .to_owned()
 }
 
+/// The test cluster has no spare node, so a voter or a copy of a shard must join another one.
+pub(crate) const TOGETHER: [&str; 2] = ["--allow", "redundancy"];
+
 /// Migrates a member with its volume, and returns the result.
 #[track_caller]
 pub(crate) fn migrate_member(namespace: &Namespace, member: &str, flags: &[&str]) -> String {
@@ -84,11 +87,12 @@ fn primary_of(namespace: &Namespace, set: &str) -> String {
 pub(crate) fn a_primary_is_migrated(
     namespace: &Namespace,
     set: &str,
+    flags: &[&str],
     read: &dyn Fn(&str) -> String,
 ) {
     let old = primary_of(namespace, set);
     let data = read(&old);
-    let done = migrate_member(namespace, &old, &[]);
+    let done = migrate_member(namespace, &old, flags);
     let new = primary_of(namespace, set);
     assert_ne!(new, old, "{done}");
     assert_eq!(read(&old), data);

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use crate::failover::{freeze, thaw};
-use crate::migrate::migrate_member;
+use crate::migrate::{TOGETHER, migrate_member};
 use crate::restart::restart;
 use crate::support::{Namespace, load_image, proves, row, rows, workload};
 
@@ -66,7 +66,7 @@ fn minio_servers_are_restarted_and_migrated() {
     namespace.until("minio", "four servers", is_healthy);
 
     restart(&namespace, "minio", &["minio"]);
-    let done = migrate_member(&namespace, "minio-1", &[]);
+    let done = migrate_member(&namespace, "minio-1", &TOGETHER);
     namespace.until("minio", "four servers", is_healthy);
     assert_eq!(s3(&namespace, "shop/object", &[]), "kept");
     proves(format!(

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use crate::migrate::migrate_member;
+use crate::migrate::{TOGETHER, migrate_member};
 use crate::restart::restart;
 use crate::support::{
     Namespace, TEAM_LABEL, edited, eventually, load_image, proves, row, rows, short, workload,
@@ -343,7 +343,7 @@ fn priorities_hidden_members_and_arbiters_of_mongodb_are_respected() {
     namespace.until("mongo", "the preferred primary", is_back);
     proves("a higher priority takes the role back, as the plan says");
 
-    let done = migrate_member(namespace, "mongo-0", &[]);
+    let done = migrate_member(namespace, "mongo-0", &TOGETHER);
     namespace.until("mongo", "the preferred primary", is_back);
     set.assert_has_every_write("mongo-0");
     proves(format!("the preferred primary is migrated: {done}"));

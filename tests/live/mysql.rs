@@ -169,7 +169,7 @@ fn switchovers_migration_and_scale_down_of_mysql_lose_no_data() {
     status_is_correct(MYSQL, &namespace);
     harmless_errant_transactions_are_cured_as_printed(&namespace);
     let read = |pod: &str| MYSQL.sql(&namespace, pod, "CHECKSUM TABLE shop.kept");
-    a_primary_is_migrated(&namespace, "my", &read);
+    a_primary_is_migrated(&namespace, "my", &[], &read);
     restart(&namespace, "my", &["my"]);
     namespace.changes(&["promote", "my", "--to", "0", "--yes"]);
     rebuild(&namespace, "my-2", &[]);

@@ -1,7 +1,7 @@
 //! NATS with JetStream: servers are migrated, removed, lost and added again.
 
 use crate::etcd::loses_its_majority;
-use crate::migrate::migrate_member;
+use crate::migrate::{TOGETHER, migrate_member};
 use crate::restart::restart;
 use crate::support::{
     Namespace, Node, codes, edited, eventually, finding, proves, row, rows, short, workload,
@@ -102,7 +102,7 @@ fn a_server_is_migrated(namespace: &Namespace) {
     namespace.refuses(&promote, &["NATS has no primary", "none is needed"]);
     set(namespace, "CREATE", "ORDERS", r#""num_replicas":3"#);
     write(namespace, "ORDERS");
-    let done = migrate_member(namespace, "nats-1", &[]);
+    let done = migrate_member(namespace, "nats-1", &TOGETHER);
     restart(namespace, "nats", &["nats"]);
     namespace.until("nats", "servers that are safe to stop", |report| {
         are_safe(report, 4)
@@ -274,7 +274,7 @@ fn a_rebuild_names_the_streams_that_only_a_lost_server_has() {
         let migrate = namespace.printed(&refused.stderr, "migrate");
         migrate.ok_or(refused.stderr)
     });
-    namespace.job(&format!("{migrate} --allow downtime"));
+    namespace.job(&format!("{migrate} --allow downtime,redundancy"));
     assert_data_complete(&namespace, "BASKET");
     proves("a server that responds keeps the only replica of a stream by the printed migration");
 }

@@ -87,7 +87,7 @@ fn switchovers_migration_scale_down_and_failover_of_patroni_lose_no_data() {
     );
     status_shows_leader_pause_and_lag(&namespace);
     let read = |pod: &str| sql(&namespace, pod, "SELECT count(*), sum(n) FROM t");
-    a_primary_is_migrated(&namespace, "pat", &read);
+    a_primary_is_migrated(&namespace, "pat", &[], &read);
     restart(&namespace, "pat", &["pat"]);
     switches_over(&namespace);
     a_member_is_removed_and_added_again(&namespace);

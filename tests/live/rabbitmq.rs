@@ -4,7 +4,7 @@
 use serde_json::Value;
 
 use crate::failover::{freeze, thaw};
-use crate::migrate::migrate_member;
+use crate::migrate::{TOGETHER, migrate_member};
 use crate::restart::restart;
 use crate::support::{
     BackgroundLoops, Namespace, Node, READY, Running, codes, eventually, proves, row, rows, short,
@@ -91,7 +91,7 @@ fn a_node_is_migrated_with_its_queues(namespace: &Namespace) {
         container: "rabbitmq",
     };
     clients.begin("n=$((${n-0} + 1)); queue put moved $n && echo $n >>/tmp/acknowledged; sleep 3");
-    let done = migrate_member(namespace, "mq-2", &[]);
+    let done = migrate_member(namespace, "mq-2", &TOGETHER);
     assert!(restart(namespace, "mq", &["mq-2"]).contains("maintenance mode"));
     clients.until_written(3);
     clients.end();

@@ -167,7 +167,7 @@ pub(crate) fn switchovers_migration_and_scale_down_of_redis_lose_no_data() {
         "redis-0",
         "EVAL \"for i=1,10000 do redis.call('SET', 'k' .. i, i) end\" 0",
     );
-    a_primary_is_migrated(&namespace, "redis", &|pod| {
+    a_primary_is_migrated(&namespace, "redis", &[], &|pod| {
         redis_cli(&namespace, pod, "DBSIZE")
     });
     namespace.changes(&["promote", "redis", "--to", "0", "--yes"]);

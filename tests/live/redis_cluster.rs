@@ -179,8 +179,7 @@ fn a_master_is_migrated(namespace: &Namespace) {
 /// The suggested migration of a replica that is on the node of its master.
 fn separation(report: &Value) -> Option<&str> {
     let mut findings = report["findings"].as_array()?.iter();
-    let is_beside_master = |message: &str| message.ends_with("with its master");
-    let found = findings.find(|found| found["message"].as_str().is_some_and(is_beside_master))?;
+    let found = findings.find(|found| found["why"].to_string().contains("costs every copy"))?;
     found["options"][0]["command"].as_str()
 }
 
@@ -195,7 +194,11 @@ fn a_replica_is_moved_away_from_its_master_as_printed(namespace: &Namespace) {
         let replica = replicas.find(|row| row["share"] == "replica of shard-0");
         let replica = replica.and_then(|row| row["pod"].as_str());
         let node = node_of(&report, "shard-0");
-        migrate_member(namespace, replica.expect("a replica"), &["--to", &node]);
+        migrate_member(
+            namespace,
+            replica.expect("a replica"),
+            &["--to", &node, "--allow", "redundancy"],
+        );
     }
 
     let mut migrations = 0;

@@ -239,7 +239,7 @@ fn a_master_is_migrated_with_its_sentinel() {
     let master = &master_according_to("node-2");
     let loops = WRITERS.begin(&namespace, "node-2", master, &members);
 
-    a_primary_is_migrated(&namespace, "node", &|pod| {
+    a_primary_is_migrated(&namespace, "node", &["--allow", "redundancy"], &|pod| {
         redis_cli(&namespace, pod, "GET kept")
     });
     loops.until_written(20);

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::migrate::migrate_member;
+use crate::migrate::{TOGETHER, migrate_member};
 use crate::restart::restart;
 use crate::support::{Namespace, eventually, load_supplied_image, proves, row, rows, workload};
 
@@ -89,7 +89,7 @@ fn servers_of_rethinkdb_are_promoted_migrated_drained_and_restarted() {
     );
     proves("a server becomes the primary of all its shards, and the undo gives them back");
 
-    let done = migrate_member(&namespace, "rethink-1", &[]);
+    let done = migrate_member(&namespace, "rethink-1", &TOGETHER);
     write_row(&namespace, 3);
     proves(format!("a server is migrated: {done}"));
 

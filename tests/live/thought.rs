@@ -189,7 +189,7 @@ fn galera() {
     let namespace = start("ga", &workload("mariadb-galera"), "ga", 3);
     let commands = [
         "restart ga-2",
-        "migrate ga-2",
+        "migrate ga-2 --allow redundancy",
         "scale-down ga --by 1 --allow redundancy",
     ];
     think_about(&namespace, Clients::Bench("mysql"), "ga-0.ga", &commands);
@@ -219,7 +219,11 @@ fn redis_with_fixed_roles() {
 #[test]
 fn redis_with_sentinel() {
     let namespace = start("sentinel", &workload("redis-sentinel"), "node", 3);
-    let commands = ["promote node --to 1", "restart node-2", "migrate node-2"];
+    let commands = [
+        "promote node --to 1",
+        "restart node-2",
+        "migrate node-2 --allow redundancy",
+    ];
     think_about(&namespace, Clients::Bench("sentinel"), "node", &commands);
 }
 
@@ -249,7 +253,7 @@ fn etcd() {
     let commands = [
         "promote etcd",
         "restart etcd",
-        "migrate etcd-2 --helper-image docker.io/library/busybox:1",
+        "migrate etcd-2 --allow redundancy --helper-image docker.io/library/busybox:1",
         "scale-down etcd --by 1 --allow redundancy",
     ];
     think_about(&namespace, Clients::Driver("etcd"), "etcd", &commands);
@@ -259,7 +263,11 @@ fn etcd() {
 fn nats() {
     let four = workload("nats").replace("replicas: 3", "replicas: 4");
     let namespace = start("nats", &four, "nats", 4);
-    let commands = ["restart nats-1", "migrate nats-1", "scale-down nats --by 1"];
+    let commands = [
+        "restart nats-1",
+        "migrate nats-1 --allow redundancy",
+        "scale-down nats --by 1",
+    ];
     think_about(
         &namespace,
         Clients::Driver("nats"),
@@ -282,7 +290,7 @@ fn zookeeper() {
     let namespace = start("zk", &workload("zookeeper"), "zk", 3);
     let commands = [
         "restart zk-1",
-        "migrate zk-1",
+        "migrate zk-1 --allow redundancy",
         "scale-down zk --by 1 --allow redundancy",
     ];
     think_about(&namespace, Clients::Driver("zookeeper"), "zk", &commands);
@@ -293,7 +301,7 @@ fn kafka() {
     let namespace = start("kafka", &workload("kafka"), "kafka-broker", 2);
     let commands = [
         "restart kafka-broker-1",
-        "migrate kafka-broker-1",
+        "migrate kafka-broker-1 --allow redundancy",
         "scale-down kafka-broker --by 1 --throttle 10MiB",
         "undo kafka-broker",
     ];
@@ -314,7 +322,7 @@ fn rabbitmq() {
     namespace.exec("mq-0", &["sh", "-c", user]).ok();
     let commands = [
         "restart mq-2",
-        "migrate mq-2",
+        "migrate mq-2 --allow redundancy",
         "scale-down mq --by 1 --allow redundancy",
         "undo mq",
     ];
@@ -331,7 +339,7 @@ fn opensearch() {
     let namespace = start("opensearch", &workload("opensearch"), "os-data", 3);
     let commands = [
         "restart os-data-1",
-        "migrate os-data-2",
+        "migrate os-data-2 --allow redundancy",
         "scale-down os-data --by 1",
     ];
     think_about(
@@ -370,7 +378,7 @@ fn mongodb() {
 fn minio() {
     load_image("minio:2025");
     let namespace = start("minio", &workload("minio"), "minio", 4);
-    let commands = ["restart minio-1", "migrate minio-1"];
+    let commands = ["restart minio-1", "migrate minio-1 --allow redundancy"];
     think_about(
         &namespace,
         Clients::Driver("minio"),
@@ -392,5 +400,8 @@ fn vault() {
         &variables,
     );
     think_long_about(&namespace, "promote vault");
-    think_about_each(&namespace, &["restart vault", "migrate vault-1"]);
+    think_about_each(
+        &namespace,
+        &["restart vault", "migrate vault-1 --allow redundancy"],
+    );
 }

@@ -4,7 +4,7 @@
 use serde_json::Value;
 
 use crate::etcd::is_healthy;
-use crate::migrate::migrate_member;
+use crate::migrate::{TOGETHER, migrate_member};
 use crate::restart::restart;
 use crate::support::{Namespace, eventually, load_image, proves, rows, workload};
 
@@ -77,7 +77,7 @@ fn vault_steps_down_and_its_servers_are_restarted_migrated_and_removed() {
 
     let last = active(&namespace);
     assert!(restart(&namespace, "vault", &["vault"]).contains(&format!("make {last} step down")));
-    let done = migrate_member(&namespace, "vault-1", &[]);
+    let done = migrate_member(&namespace, "vault-1", &TOGETHER);
     active(&namespace);
     namespace.changes(&[
         "scale-down",

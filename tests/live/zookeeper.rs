@@ -1,7 +1,7 @@
 //! ZooKeeper: servers are migrated, removed and added again by reconfiguration, and lost.
 
 use crate::etcd::{is_healthy, loses_its_majority};
-use crate::migrate::migrate_member;
+use crate::migrate::{TOGETHER, migrate_member};
 use crate::restart::restart;
 use crate::support::{Namespace, codes, proves, row, short, workload};
 
@@ -21,7 +21,7 @@ fn zookeeper_servers_are_migrated_removed_and_added_again() {
         &["ZooKeeper has no primary"],
     );
     client(&namespace, "zk-1", &["create", "/shop", "kept"]);
-    let done = migrate_member(&namespace, "zk-1", &[]);
+    let done = migrate_member(&namespace, "zk-1", &TOGETHER);
     restart(&namespace, "zk", &["zk"]);
     namespace.until("zk", "three voting servers", is_healthy);
     assert!(client(&namespace, "zk-1", &["get", "/shop"]).contains("kept"));

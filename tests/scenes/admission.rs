@@ -10,6 +10,11 @@ pub(crate) const DELETED_CLASS: &str = "deleted";
 impl Cluster {
     /// Checks the priority class, and applies the default requests of the `LimitRanges`.
     pub(crate) fn admit_pod(&self, pod: &mut Value) -> Result<(), ApiError> {
+        let name = &pod["metadata"]["name"];
+        if self.refused_pods.iter().any(|refused| name == refused) {
+            let message = format!("pods {name} is forbidden: denied by a policy");
+            return Err(ApiError::new(403, "Forbidden", message));
+        }
         if pod["spec"]["priorityClassName"] == DELETED_CLASS {
             let message = format!(
                 "pods {} is forbidden: no PriorityClass with name {DELETED_CLASS} was found",

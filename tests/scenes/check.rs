@@ -78,7 +78,7 @@ fn three_local_volumes_on_one_node_are_not_healthy_even_without_a_free_node() {
     }
     let output = scene.run(&["status", "db", "--check"]).expect_exit(8);
     assert!(
-        output.contains("all their volumes are pinned to it") && !output.contains("healthy"),
+        output.contains("their volumes are pinned to that node") && !output.contains("healthy"),
         "{output:?}"
     );
 }

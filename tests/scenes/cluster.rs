@@ -244,6 +244,10 @@ pub(crate) struct Cluster {
     pub(crate) unprobed_pod: Option<&'static str>,
     /// The name of a pod that the scheduler starts in a crash loop.
     pub(crate) crashing_pod: Option<&'static str>,
+    /// The names of the pods that admission refuses.
+    pub(crate) refused_pods: Vec<String>,
+    /// The names of the pods for which the scheduler finds no node.
+    pub(crate) unschedulable_pods: Vec<String>,
     /// Whether the EndpointSlice controller runs.
     pub(crate) updates_endpoints: bool,
     pub(crate) kubernetes: Kubernetes,
@@ -298,6 +302,8 @@ impl Cluster {
             spreads_pods: false,
             unprobed_pod: None,
             crashing_pod: None,
+            refused_pods: Vec::new(),
+            unschedulable_pods: Vec::new(),
             updates_endpoints: true,
             kubernetes: Kubernetes::V1_34,
             distort_patch: |_| (),

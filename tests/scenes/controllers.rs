@@ -10,7 +10,8 @@
 //! - A `ConfigMap` whose owner is a StatefulSet that does not exist is deleted.
 //!
 //! There are no rollouts and no other garbage collection. Pods are scheduled only if a scene asks
-//! for it (`scheduler.rs`). Only then does an explicit `OrderedReady` delay the creation of pods.
+//! for it (`scheduler.rs`). Only then does an explicit `OrderedReady`, or a pod that is refused,
+//! delay the creation and deletion of other pods.
 
 use std::ops::Range;
 
@@ -108,43 +109,57 @@ impl Cluster {
     }
 
     fn reconcile_pods(&mut self, set: &Value) {
-        let name = name_of(set);
         let first = set["spec"]["ordinals"]["start"]
             .as_u64()
             .unwrap_or_default();
         let desired = first..first + set["spec"]["replicas"].as_u64().unwrap_or(1);
-        for pod in self.pods_of(set) {
-            let ordinal = pod
-                .rsplit('-')
-                .next()
-                .and_then(|ordinal| ordinal.parse().ok());
-            if ordinal.is_none_or(|ordinal| !desired.contains(&ordinal)) {
-                self.remove(&format!("pods/{pod}"));
-            }
-        }
         self.adopt_orphans(set, desired.clone());
         let is_ordered = self.has_scheduler && set["spec"]["podManagementPolicy"] == "OrderedReady";
-        for ordinal in desired {
-            if is_ordered && ordinal > first {
-                let previous = self.find(&format!("pods/{name}-{}", ordinal - 1));
-                if !previous.is_some_and(is_ready) {
-                    break;
-                }
+        let is_complete = self.create_pods(set, desired.clone(), is_ordered);
+        if !is_complete && self.has_scheduler {
+            return;
+        }
+
+        let ordinal_of = |pod: &String| pod.rsplit('-').next()?.parse::<u64>().ok();
+        let mut surplus = self.pods_of(set);
+        surplus.retain(|pod| ordinal_of(pod).is_none_or(|ordinal| !desired.contains(&ordinal)));
+        surplus.sort_by_key(ordinal_of);
+        while let Some(pod) = surplus.pop() {
+            // OrderedReady deletes a pod that is not ready only if no lower one is like that.
+            let works = |pod: &String| self.find(&format!("pods/{pod}")).is_some_and(is_ready);
+            if is_ordered && !works(&pod) && !surplus.iter().all(works) {
+                return;
             }
-            let pod = format!("{name}-{ordinal}");
+            self.remove(&format!("pods/{pod}"));
+        }
+    }
+
+    /// Returns whether the controller gets past the last ordinal. Even with Parallel, it works in
+    /// batches of 1, 2, 4 and so on, and stops after a batch in which a creation has failed.
+    fn create_pods(&mut self, set: &Value, ordinals: Range<u64>, is_ordered: bool) -> bool {
+        let mut has_failed = false;
+        for (position, ordinal) in (1_u64..).zip(ordinals) {
+            if has_failed && position.is_power_of_two() && self.has_scheduler {
+                return false;
+            }
+            let pod = format!("{}-{ordinal}", name_of(set));
             let path = format!("pods/{pod}");
             let needs_pvcs = match self.find(&path) {
                 None => true,
                 Some(found) if has_ended(found) => self.kubernetes == Kubernetes::V1_29,
                 Some(found) => found["status"]["phase"] == "Pending",
             };
-            if self.has_scheduler && needs_pvcs && !self.ensure_pending_pvcs(set, &pod) {
-                continue;
-            }
-            if self.find(&path).is_none() {
+            let has_pvcs =
+                !(self.has_scheduler && needs_pvcs) || self.ensure_pending_pvcs(set, &pod);
+            if has_pvcs && self.find(&path).is_none() {
                 self.make_pod(set, &pod, ordinal);
+                has_failed |= self.find(&path).is_none();
+            }
+            if is_ordered && !self.find(&path).is_some_and(is_ready) {
+                return false;
             }
         }
+        !has_failed
     }
 
     /// The controller adopts all at once, but none that is terminating.

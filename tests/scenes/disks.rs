@@ -72,9 +72,9 @@ impl Cluster {
 
     /// The PV that a copy pod has mounted at a path.
     fn mounted_at(&self, pod: &str, path: &str) -> Option<String> {
-        let volumes =
-            self.find(&format!("pods/kubectl-stateful-{MEMBER}-{pod}"))?["spec"]["volumes"]
-                .as_array()?;
+        let is_copy_pod = |found: &&Value| name_of(found).ends_with(&format!("-{pod}"));
+        let found = self.all("pods").into_iter().find(is_copy_pod)?;
+        let volumes = found["spec"]["volumes"].as_array()?;
         let volume = volumes
             .iter()
             .find(|volume| path.rsplit('/').next() == volume["name"].as_str())?;

@@ -116,7 +116,7 @@ fn members_that_would_be_down_together_are_listed_before_any_change() {
     let output = scene.run(&["drain", "node-3", "--dry-run"]).expect_exit(4);
     assert_eq!(row(&output.stdout, "db-1"), "shop db-1 replica STAYS -");
     for reason in [
-        "down together with db-2: no other replica",
+        "db-1 would be down together with db-2, and then no other replica",
         "pdb/db allows 1 disruption",
         "stateful migrate db-1 -n shop",
     ] {

@@ -107,6 +107,7 @@ mod kept_volumes;
 mod labels;
 mod manifest_files;
 mod mariadb_accounts;
+mod member_states;
 mod migrate;
 mod migrate_interference;
 mod migrate_other_users;
@@ -127,6 +128,7 @@ mod other_owners;
 mod pause;
 mod pause_length;
 mod permissions;
+mod placement;
 mod pods;
 mod preconditions;
 mod preflight;
@@ -147,6 +149,7 @@ mod runs;
 mod same_answers;
 #[path = "../it/support/sample.rs"]
 mod sample;
+mod scale_down;
 mod scale_up;
 mod scripting;
 mod second_person;
@@ -155,6 +158,8 @@ mod sentinel;
 mod sequences;
 mod shared_files;
 mod slow_members;
+#[path = "../live/support/states.rs"]
+mod states;
 mod status;
 mod stops;
 mod storage;
@@ -177,8 +182,10 @@ mod vault;
 mod wal_archive;
 mod watch;
 mod ways_out;
+mod whole_database;
 mod wire;
 mod yugabytedb;
+mod zones;
 
 /// Reads recorded output: `rabbitmq/4.0.5/queues-healthy.txt`.
 #[track_caller]

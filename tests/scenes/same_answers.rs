@@ -158,7 +158,7 @@ fn every_command_takes_every_form_of_a_name() {
             dry_run(&scene, &format!("{command} {name}"), 0, "db-2");
         }
     }
-    for name in ["db", "db/2", "po/db-0", "statefulsets.apps/db"] {
+    for name in ["db", "db/2", "po/db-2", "statefulsets.apps/db"] {
         scene.run(&["status", name]).expect_exit(0);
         dry_run(&scene, &format!("scale-down {name} --by 1"), 0, "db-2");
     }

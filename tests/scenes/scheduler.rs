@@ -92,6 +92,10 @@ impl Cluster {
             && (pinned.is_null() || pinned == name)
             && !(needs_cpu(pod) && is_full)
             && !is_too_large(pod)
+            && !self
+                .unschedulable_pods
+                .iter()
+                .any(|one| one == name_of(pod))
             && pvcs_of(pod).all(can_mount)
     }
 
@@ -105,6 +109,9 @@ impl Cluster {
         }
         if let Some(size) = claim["spec"]["resources"].get("requests") {
             volume["spec"]["capacity"] = size.clone();
+        }
+        if let Some(modes) = claim["spec"].get("accessModes") {
+            volume["spec"]["accessModes"] = modes.clone();
         }
         self.make("persistentvolumes", volume);
         name

@@ -75,7 +75,7 @@ fn answer_probes(scene: &Scene, layout: &'static str, silent: Option<String>) {
     });
 }
 
-fn set_state(scene: &Scene, pod: &str, state: &str) {
+pub(crate) fn set_state(scene: &Scene, pod: &str, state: &str) {
     let object = format!("pods/{pod}");
     let unready = json!([{"type": "Ready", "status": "False", "reason": "ContainersNotReady"}]);
     let mut container = scene.object(&object)["status"]["containerStatuses"][0].clone();

@@ -678,7 +678,13 @@ pub(crate) fn network_volumes() -> Scene {
 fn a_colleague_uncordons_the_node_that_a_member_has_left() {
     let scene = network_volumes();
     scene
-        .run(&["migrate", "q-1", "--yes", "--allow", "unknown-role"])
+        .run(&[
+            "migrate",
+            "q-1",
+            "--yes",
+            "--allow",
+            "unknown-role,redundancy",
+        ])
         .expect_exit(0);
     assert_eq!(scene.object("nodes/node-2")["spec"]["unschedulable"], true);
 
@@ -876,7 +882,10 @@ fn genuine_runs() -> Vec<Genuine> {
             "scale-down q --by 1 --delete-pvcs --allow data-loss",
         ),
         (network_volumes(), "scale-up q --by 1"),
-        (network_volumes(), "migrate q-1 --allow unknown-role"),
+        (
+            network_volumes(),
+            "migrate q-1 --allow unknown-role,redundancy",
+        ),
         (
             scheduled_scene(&["data"]),
             "migrate db-0 --to node-4 --allow unknown-role",

@@ -48,7 +48,8 @@ fn prepare(set: &StatefulSet) {
 }
 
 fn repair(set: &StatefulSet, call: Option<Result<RepairCall, String>>) -> Result<String, String> {
-    stdout_of(set.pods[0].run(&call.unwrap().unwrap().argv(), ""))
+    let call = call.ok_or("the engine has no such repair")??;
+    stdout_of(set.pods[0].run(&call.argv(), ""))
 }
 
 fn settings(set: &StatefulSet) -> String {

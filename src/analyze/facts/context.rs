@@ -100,6 +100,7 @@ pub(crate) struct SetContext<'a> {
     /// each ordinal is judged by them.
     pub(crate) ready: usize,
     first_unready: Option<usize>,
+    first_missing: Option<usize>,
     lacks_pods: bool,
 }
 
@@ -237,6 +238,7 @@ impl<'a> SetContext<'a> {
             ordinals: Vec::new(),
             service: None,
             first_unready: None,
+            first_missing: None,
             ready: 0,
             lacks_pods: false,
         };
@@ -247,6 +249,9 @@ impl<'a> SetContext<'a> {
             .collect();
         for (position, ordinal) in context.ordinals.iter().enumerate() {
             context.lacks_pods |= matches!(ordinal.state, PodState::Unknown(_));
+            if ordinal.wanted && ordinal.state == PodState::Missing {
+                context.first_missing.get_or_insert(position);
+            }
             match (ordinal.wanted, ordinal.is_ready()) {
                 (true, true) => context.ready += 1,
                 (true, false) => context.first_unready = context.first_unready.or(Some(position)),
@@ -254,6 +259,11 @@ impl<'a> SetContext<'a> {
             }
         }
         context
+    }
+
+    /// The lowest ordinal in range that has no pod.
+    pub(crate) fn first_missing(&self) -> Option<&OrdinalContext<'a>> {
+        self.ordinals.get(self.first_missing?)
     }
 
     /// The lowest ordinal in range that is not ready.

@@ -154,7 +154,7 @@ impl<'a> Index<'a> {
                 .iter()
                 .map(|class| (class.meta.name.as_str(), class))
                 .collect(),
-            nodes: NodeIndex::new(&snapshot.nodes),
+            nodes: NodeIndex::new(snapshot),
             usable_zones: usable.iter().filter_map(|node| node.zone()).collect(),
             usable,
             out_of_service: snapshot

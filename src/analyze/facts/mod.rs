@@ -14,6 +14,7 @@ pub(super) mod members;
 mod neighbours;
 pub mod outside;
 pub(super) mod owners;
+pub(crate) mod placement;
 pub(crate) mod places;
 pub mod poolers;
 pub(super) mod reach;
@@ -402,6 +403,13 @@ pub struct RowClaim {
     pub access_modes: String,
     /// The reclaim policy of its PV.
     pub reclaim_policy: Option<String>,
+}
+
+impl RowClaim {
+    /// Whether it has never had a volume, and so has no data.
+    pub fn is_unbound(&self) -> bool {
+        self.volume.is_none() && ["Missing", "Pending"].contains(&self.phase.as_str())
+    }
 }
 
 /// An orphaned PVC.

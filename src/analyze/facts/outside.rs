@@ -176,7 +176,7 @@ pub(crate) fn claims_outside_sets(snapshot: &Snapshot) -> Vec<&Claim> {
 
 /// The local volumes of a node in all namespaces, except those that a migration has replaced.
 pub(crate) fn volumes_on<'a>(snapshot: &'a Snapshot, node: &NodeName) -> Vec<&'a Volume> {
-    let nodes = NodeIndex::new(&snapshot.nodes);
+    let nodes = NodeIndex::new(snapshot);
     let kept = KeptVolumes {
         snapshot,
         nodes: &nodes,

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use itertools::Itertools;
 
-use crate::model::{Node, NodeTerm, RELOCATION_TAINT, SchedulingRules, Volume};
+use crate::model::{CsiNode, Node, NodeTerm, RELOCATION_TAINT, SchedulingRules, Snapshot, Volume};
 
 /// Where a volume can be used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,10 +53,14 @@ pub struct NodeIndex<'a> {
     by_name: HashMap<&'a str, &'a Node>,
     /// By key, then by value: two maps, so that labels with any lifetime can be looked up.
     by_label: HashMap<&'a str, HashMap<&'a str, Vec<&'a Node>>>,
+    /// Empty if the CSINodes were not read.
+    csi_nodes: HashMap<&'a str, &'a CsiNode>,
 }
 
 impl<'a> NodeIndex<'a> {
-    pub fn new(all: &'a [Node]) -> Self {
+    pub fn new(snapshot: &'a Snapshot) -> Self {
+        let all = &snapshot.nodes;
+        let csi_nodes = snapshot.csi_nodes.iter();
         let mut by_label: HashMap<_, HashMap<_, Vec<_>>> = HashMap::new();
         for node in all {
             for (key, value) in &node.meta.labels {
@@ -75,6 +79,7 @@ impl<'a> NodeIndex<'a> {
                 .map(|node| (node.meta.name.as_str(), node))
                 .collect(),
             by_label,
+            csi_nodes: csi_nodes.map(|one| (one.meta.name.as_str(), one)).collect(),
         }
     }
 
@@ -83,7 +88,7 @@ impl<'a> NodeIndex<'a> {
     pub fn reach(&self, volume: &'a Volume) -> Reach<'a> {
         let terms = volume.node_terms.iter();
         let reach = terms
-            .map(|term| self.reach_of_term(term))
+            .map(|term| self.reach_of_term(volume, term))
             .all_equal_value()
             .unwrap_or_else(|differing| differing.0.map_or(Reach::Anywhere, |_| Reach::SomeNodes));
         if volume.source == "hostPath" && reach.node().is_none() {
@@ -92,7 +97,7 @@ impl<'a> NodeIndex<'a> {
         reach
     }
 
-    fn reach_of_term(&self, term: &'a NodeTerm) -> Reach<'a> {
+    fn reach_of_term(&self, volume: &Volume, term: &'a NodeTerm) -> Reach<'a> {
         let single = || {
             let requirements = term
                 .labels
@@ -106,37 +111,89 @@ impl<'a> NodeIndex<'a> {
                 ))
             })
         };
-        if let Some((_, name)) = single().find(|(key, value)| self.names_one_node(key, value)) {
+        let names_node = |(key, value): &(&str, &str)| self.names_one_node(volume, key, value);
+        if let Some((_, name)) = single().find(names_node) {
             return Reach::Node(
                 self.matching(term)
                     .next()
                     .map_or(name, |node| &node.meta.name),
             );
         }
-        single()
-            .find(|(key, _)| key.ends_with("/zone"))
-            .map_or(Reach::SomeNodes, |(_, zone)| Reach::Zone(zone))
+        if let Some((_, zone)) = single().find(|(key, _)| key.ends_with("/zone")) {
+            return Reach::Zone(zone);
+        }
+        match self.matching(term).map(Node::zone).all_equal_value() {
+            Ok(Some(zone)) if volume.driver().is_some() => Reach::Zone(zone),
+            Ok(_) | Err(_) => Reach::SomeNodes,
+        }
     }
 
-    /// Whether a label selects a single node, which may be gone.
-    fn names_one_node(&self, key: &str, value: &str) -> bool {
-        let name = key.rsplit('/').next().unwrap_or_default();
+    /// Whether a label of a volume's affinity selects a single node, which may be gone.
+    fn names_one_node(&self, volume: &Volume, key: &str, value: &str) -> bool {
         match self.with_label(key, value) {
             [_, _, ..] => false,
             _ if is_node_key(key) => true,
             // A zone with one node can get another one at any time.
-            _ if name.ends_with("zone")
-                || name.ends_with("region")
-                || name.ends_with("zone-id") =>
+            _ if ["zone", "region", "zone-id"]
+                .iter()
+                .any(|end| key.ends_with(end)) =>
             {
                 false
             }
-            [_] => true,
+            [node] => self.is_identity_of(node, volume, key, value),
             [] => self
                 .all
                 .iter()
                 .any(|node| node.meta.labels.get(key) == Some(&node.meta.name)),
         }
+    }
+
+    /// Whether a label that only one node has is the identity of that node. Otherwise it names a
+    /// group that has one node for now, whatever a driver calls that.
+    fn is_identity_of(&self, node: &Node, volume: &Volume, key: &str, value: &str) -> bool {
+        let Some(driver) = volume.driver() else {
+            return true;
+        };
+        let has = |label: &str| node.meta.labels.get(label).is_some_and(|own| own == value);
+        if node.meta.name == value || has("kubernetes.io/hostname") {
+            return true;
+        }
+        let csi_node = self.csi_nodes.get(node.meta.name.as_str());
+        let mut drivers = csi_node.into_iter().flat_map(|one| &one.drivers);
+        if let Some(installed) = drivers.find(|one| one.name == driver)
+            && !installed.node_id.is_empty()
+        {
+            return installed.node_id == value;
+        }
+        // Without the CSINode, the label counts as an identity unless the nodes show otherwise.
+        let is_location = node.zone() == Some(value) || has("topology.kubernetes.io/region");
+        !is_location && self.by_label[key].values().all(|nodes| nodes.len() == 1)
+    }
+
+    /// Whether a volume is on no node: any node can mount it, or any node of a zone, also a future
+    /// one.
+    pub(crate) fn is_on_network(&self, volume: &Volume) -> bool {
+        let is_of_group = |term: &NodeTerm| {
+            let names_nodes = term.labels.iter().any(|label| {
+                let mut values = label.values.iter();
+                is_node_key(&label.key)
+                    || values.any(|value| self.names_one_node(volume, &label.key, value))
+            });
+            term.fields.is_empty() && !names_nodes
+        };
+        (volume.driver().is_some() || volume.source == "nfs")
+            && volume.node_terms.iter().all(is_of_group)
+    }
+
+    /// Whether a pod with this volume can start only on that node: the volume is pinned to it, or
+    /// no other node that can attach it accepts pods.
+    pub(crate) fn depends_on(&self, volume: &Volume, name: &str) -> bool {
+        let is_own = |node: &Node| node.meta.name == name;
+        let is_closed = |node: &Node| !node.is_ready() || node.unschedulable;
+        self.candidates(volume).any(is_own)
+            && self
+                .candidates(volume)
+                .all(|node| is_own(node) || is_closed(node))
     }
 
     /// Those of a pod's volumes that its next pod may find empty, because that can get another

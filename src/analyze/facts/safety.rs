@@ -211,6 +211,15 @@ impl SafetyCheck<'_, '_> {
                     lower.name, ordinal.name
                 )));
             }
+        } else if let Some(lower) = self.context.first_missing()
+            && lower.ordinal < ordinal.ordinal
+            && ordinal.wanted
+        {
+            // Even with Parallel, the controller gives up after a creation that has failed.
+            found.push(Rule::LowerOrdinals.transient(format!(
+                "{} has no pod: Kubernetes may not recreate {} until it has one",
+                lower.name, ordinal.name
+            )));
         }
         for pvc in &ordinal.claims {
             let Some(volume) = pvc.volume else {

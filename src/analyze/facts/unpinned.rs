@@ -29,7 +29,7 @@ pub(crate) fn check_neighbours(
     node: &Node,
     is_meant: impl Fn(&StrandedPod) -> bool,
 ) -> Vec<Objection> {
-    let nodes = NodeIndex::new(&snapshot.nodes);
+    let nodes = NodeIndex::new(snapshot);
     let taint = Taint::out_of_service();
     let mut objections = Vec::new();
     for pod in &snapshot.stranded_pods {

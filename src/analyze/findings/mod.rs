@@ -72,7 +72,7 @@ pub(super) fn find<'a>(
     services::find(context, topology, &mut findings);
     pdbs::find(database, context, engine, &mut findings);
     pdbs::find_controllers(context, topology, &mut findings);
-    placement::find(database, context, &mut findings);
+    placement::find(database, context, topology, &mut findings);
     replication::find(database, topology, replication, criteria, &mut findings);
     findings.extend(database::restarting::find(database, engine, topology));
     responses::find_unresponsive(context, recognised, topology, &mut findings);

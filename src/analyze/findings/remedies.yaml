@@ -126,7 +126,7 @@
 - codes: [pod-pending, pod-stuck-terminating, pod-restarting, pod-not-ready, pod-not-owned, rollout-stuck, name-missing]
   options:
     - read the events of the pod => describe pod {name} -n {ns}
-- codes: [pod-missing, partition-left, controller-behind]
+- codes: [pod-missing, pod-out-of-range, partition-left, controller-behind]
   options:
     - read the events of the StatefulSet => describe statefulset {set} -n {ns}
 - codes: [on-delete-pending, rollout-order]

@@ -408,7 +408,7 @@ fn a_volume_retained_by_a_migration_is_only_a_note() {
 
 #[test]
 fn the_reach_of_a_volume_follows_from_its_affinity_and_the_nodes() {
-    let nodes = TestCluster::healthy().snapshot.nodes;
+    let snapshot = TestCluster::healthy().snapshot;
     let host = "kubernetes.io/hostname";
     for (terms, reach) in [
         (vec![], Reach::Anywhere),
@@ -439,6 +439,6 @@ fn the_reach_of_a_volume_follows_from_its_affinity_and_the_nodes() {
             node_terms,
             ..Volume::default()
         };
-        assert_eq!(NodeIndex::new(&nodes).reach(&volume), reach);
+        assert_eq!(NodeIndex::new(&snapshot).reach(&volume), reach);
     }
 }

@@ -4,9 +4,11 @@ use crate::cli::flags::{CopyFlags, PlanFlags, TemplateFlags};
 use crate::cli::values::parse_volume_size;
 use crate::failure::Failure;
 use crate::model::NodeName;
+use crate::plan::AccessMode;
 use crate::planner::{Migrate, Strategy};
 use crate::workflow::context::Context;
 use crate::workflow::operations::migrate;
+use crate::workflow::operations::resize::NewVolumes;
 use crate::workflow::runner;
 
 /// Arguments of `migrate`.
@@ -21,8 +23,8 @@ use crate::workflow::runner;
   # Move the PVC of a Deployment that is scaled to 0
   kubectl stateful migrate pvc/grafana --to node-4")]
 pub(in crate::cli) struct Args {
-    /// Member to migrate: name of its pod, or NAME/ORDINAL; with --storage-class or --size also a
-    /// StatefulSet; or pvc/NAME, for a PVC that no pod uses
+    /// Member to migrate: name of its pod, or NAME/ORDINAL; with --storage-class, --size or
+    /// --access-mode also a StatefulSet; or pvc/NAME, for a PVC that no pod uses
     #[arg(value_name = "POD|NAME/ORDINAL")]
     member: String,
     /// StorageClass of the new volumes; the member stays on its node unless --to is given
@@ -31,10 +33,13 @@ pub(in crate::cli) struct Args {
     /// Size of the new volumes, for example 50Gi; the data may fill 75% of a smaller one
     #[arg(long, value_name = "SIZE", value_parser = parse_volume_size, conflicts_with = "strategy")]
     size: Option<u64>,
+    /// Access mode of the new volumes
+    #[arg(long, value_enum, value_name = "MODE", conflicts_with = "strategy")]
+    access_mode: Option<AccessMode>,
     #[command(flatten)]
     template: TemplateFlags,
-    /// Target node; if no volume is copied, the scheduler chooses, and this must be the only
-    /// eligible node [default: a schedulable node with the fewest members of the StatefulSet]
+    /// Target node; volumes that it cannot attach are copied; if none is, this must be the only
+    /// eligible node [default: a schedulable node with the fewest members of the database]
     #[arg(long, value_name = "NODE")]
     to: Option<String>,
     /// How to move the volumes
@@ -52,7 +57,10 @@ pub(in crate::cli) struct Args {
 }
 
 pub(super) async fn run(args: Args, context: &Context) -> Result<(), Failure> {
-    let volumes = args.template.volumes(args.size, args.storage_class.clone());
+    let volumes = NewVolumes {
+        access_mode: args.access_mode,
+        ..args.template.volumes(args.size, args.storage_class.clone())
+    };
     let settings = args.plan.settings();
     runner::start(context, &settings, async |runner| {
         let request = Migrate {

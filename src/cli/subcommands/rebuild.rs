@@ -4,7 +4,7 @@ use crate::cli::flags::PlanFlags;
 use crate::failure::Failure;
 use crate::model::NodeName;
 use crate::workflow::context::Context;
-use crate::workflow::operations::{migrate, promote};
+use crate::workflow::operations::{promote, rebuild};
 use crate::workflow::runner;
 use crate::workflow::target::Name;
 
@@ -14,14 +14,15 @@ use crate::workflow::target::Name;
   # Resync db-1 onto a new volume, and keep the old one
   kubectl stateful rebuild db-1 -n shop
 
-  # Do that on another node
-  kubectl stateful rebuild db-1 --to node-3
+  # After a failover, rebuild all fenced members of db, one after another
+  kubectl stateful rebuild db
 
   # After a failover, bring the old primary back on its own volume
   kubectl stateful rebuild db-0 --in-place")]
 pub(in crate::cli) struct Args {
-    /// Member to rebuild: name of its pod, or NAME/ORDINAL
-    #[arg(value_name = "POD|NAME/ORDINAL")]
+    /// Member to rebuild: name of its pod, or NAME/ORDINAL; or a database, for all its fenced
+    /// members
+    #[arg(value_name = "POD|NAME/ORDINAL|NAME")]
     member: String,
     /// Node for the new volumes [default: the node of the member, unless it is down or cordoned]
     #[arg(long, value_name = "NODE")]
@@ -43,7 +44,7 @@ pub(super) async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         if args.in_place {
             return promote::rejoin(runner, name, args.run.clone()).await;
         }
-        migrate::rebuild(runner, &name, args.to.as_deref().map(NodeName::typed)).await
+        rebuild::run(runner, &name, args.to.as_deref().map(NodeName::typed)).await
     })
     .await
 }

@@ -21,18 +21,13 @@ use crate::workflow::target::Name;
   # Also delete the PVCs of the removed pods
   kubectl stateful scale-down db --replicas 2 --delete-pvcs")]
 pub(in crate::cli) struct Args {
-    /// The StatefulSet, its Helm release, or any of its pods
+    /// The StatefulSet, its Helm release, or a pod that must be among the removed ones
     #[arg(value_name = "NAME", required = true, num_args = 1..=2)]
     names: Vec<String>,
     /// New number of replicas
-    #[arg(
-        long,
-        value_name = "N",
-        required_unless_present = "by",
-        conflicts_with = "by"
-    )]
+    #[arg(long, value_name = "N", conflicts_with = "by")]
     replicas: Option<u32>,
-    /// Number of replicas to remove
+    /// Number of replicas to remove [default: 1 if NAME is a pod]
     #[arg(long, value_name = "K", value_parser = clap::value_parser!(u32).range(1..))]
     by: Option<u32>,
     /// Fail unless the StatefulSet has N replicas now
@@ -55,10 +50,8 @@ pub(in crate::cli) struct Args {
 }
 
 pub(super) async fn run(args: Args, context: &Context) -> Result<(), Failure> {
-    let replicas = match args.replicas {
-        Some(replicas) => Replicas::Exactly(replicas),
-        None => Replicas::By(args.by.unwrap_or_default()),
-    };
+    let exactly = args.replicas.map(Replicas::Exactly);
+    let replicas = exactly.or(args.by.map(Replicas::By));
     let request = scale::Down {
         replicas,
         current: args.current_replicas,

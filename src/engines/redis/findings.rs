@@ -10,7 +10,7 @@ use super::topology::{ProbedPod, ProbedPods};
 use crate::engine_api::answer::identifier;
 use crate::engine_api::voting_group::is_majority;
 use crate::model::Request;
-use crate::model::{Call, Code, Command, Finding, Known, Pod, Severity, Variant, Workload};
+use crate::model::{Call, Code, Command, Finding, Known, Severity, Variant, Workload};
 use crate::phrase::{count, few};
 
 /// Returns the findings about a master and its replicas.
@@ -37,43 +37,11 @@ pub(super) fn cluster_findings(
     found.extend(unserved_slots(workload, view));
     found.extend(failing_nodes(view));
     found.extend(masters_without_replica(workload, view));
-    found.extend(shards_on_one_node(view));
     for probed in probed_pods {
         found.extend(outside_cluster(probed, view));
         found.extend(membership_changing(probed));
     }
     found
-}
-
-/// Shards whose copies share a node. Anti-affinity cannot prevent that: all pods have the same
-/// labels, and the cluster assigns the replicas without knowing the nodes.
-fn shards_on_one_node(view: &ClusterView<'_>) -> Option<Finding> {
-    let replica_beside = |master: &ClusterNode<'_>| {
-        let node = view.probed_pod(master)?.pod.node.as_ref()?;
-        let mut last = None;
-        for replica in view.replicas(&master.node.id) {
-            let pod = view.probed_pod(replica)?.pod;
-            if pod.node.as_ref() != Some(node) {
-                return None;
-            }
-            last = Some(pod);
-        }
-        last
-    };
-    let replicas: Vec<&Pod> = view.serving_masters().filter_map(replica_beside).collect();
-    let first = replicas.iter().min_by_key(|pod| pod.name())?;
-    let node = first.node.as_ref()?;
-    let others = match replicas.len() {
-        1 => String::new(),
-        all => format!("; {all} shards are placed like that"),
-    };
-    let predicate = format!("shares {node} with its master");
-    let migrate = Command::plugin(&first.meta.namespace, Request::Migrate(first.name()));
-    Some(
-        Finding::new(Severity::Warning, Code::NodeShared, *first, predicate)
-            .why(format!("if that node fails, their slots are down{others}"))
-            .option("move the replica", migrate),
-    )
 }
 
 fn server_findings(probed_pods: &ProbedPods<'_>) -> Vec<Finding> {

@@ -507,26 +507,6 @@ fn cluster_nodes_are_shown_with_their_slots_or_their_master() {
 }
 
 #[test]
-fn a_shard_whose_copies_share_a_node_is_found() {
-    let with_nodes = |nodes: [&str; 6]| {
-        let mut pods = pods("shard");
-        for (pod, node) in pods.iter_mut().zip(nodes) {
-            pod.node = Some(node.into());
-        }
-        read(&ENGINE, &pods, &answers("healthy", &SHARD))
-    };
-    assert_eq!(findings_of(&with_nodes(["a", "b", "c", "a", "b", "c"])), []);
-    assert_eq!(
-        findings_of(&with_nodes(["a", "b", "c", "b", "a", "c"])),
-        [(
-            Severity::Warning,
-            Code::NodeShared,
-            "pod/shard-4 shares a with its master"
-        )]
-    );
-}
-
-#[test]
 fn cluster_problems_are_found() {
     let topology = scene("failing", &SHARD[..5]);
     let message = "pod/shard-5 is marked as failing by shard-0, shard-1, shard-2 and 2 more";

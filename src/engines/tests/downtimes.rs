@@ -220,6 +220,7 @@ impl Case {
                 meta: node.meta.clone(),
                 drivers: vec![CsiDriver {
                     name: DRIVER.to_owned(),
+                    node_id: node.meta.name.clone(),
                     limit: None,
                 }],
             });

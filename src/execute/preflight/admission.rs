@@ -528,6 +528,9 @@ impl Sender<'_> {
                 if let Some(new) = change {
                     claim["spec"]["storageClassName"] = json!(new.class);
                     claim["spec"]["resources"]["requests"]["storage"] = json!(quantity(new.bytes));
+                    if let Some(mode) = new.access_mode {
+                        claim["spec"]["accessModes"] = json!([mode]);
+                    }
                 }
                 Ok(claim)
             }

@@ -15,8 +15,11 @@ use serde::Serialize;
 
 use super::promote::{Method, Promote, successors};
 use super::restart::member::replace;
+use crate::analyze::facts::placement::Placement;
 use crate::analyze::facts::{PodState, Row};
-use crate::model::{Accepted, Node, NodeName, Objection, Overrides, PodName, Resource, Rule};
+use crate::model::{
+    Accepted, Node, NodeName, Objection, Overrides, PodName, Resource, Rule, Volume,
+};
 use crate::phrase::{CommandLine, count, kubectl, list, text};
 use crate::plan::{
     AppliedWhen, Check, Effect, Goal, NextNode, NodeIs, ObjectRef, Phase, Plan, Returns, RunId,
@@ -28,7 +31,7 @@ use crate::planner::parts::fixed_primary::why_primary_stays;
 use crate::planner::parts::members::{is_primary, replicas_of};
 use crate::planner::parts::pooler::can_pause_clients;
 use crate::planner::parts::stop::{Moment, Stop, may_stop, may_stop_after};
-use crate::planner::parts::{access, downtime};
+use crate::planner::parts::{access, downtime, placement};
 
 /// Timeout of one request.
 const REQUEST_TIMEOUT: Timeout = Timeout::seconds(30);
@@ -132,28 +135,29 @@ impl Drain {
 pub fn departures(situation: &Situation<'_>, request: &Drain) -> Vec<Departure> {
     let node = &request.node;
     let is_on_node = |row: &&Row| {
-        row.node
-            .clone()
-            .or_else(|| situation.pinned_node_of(&row.pod))
-            .as_ref()
-            == Some(node)
+        let set = situation.set_of(row.pod.as_str());
+        let mut volumes = situation.snapshot.volumes_of(set, &row.pod);
+        match &row.node {
+            Some(own) => own == node,
+            None => volumes.any(|(_, volume)| situation.nodes.depends_on(volume, node.as_str())),
+        }
     };
     let mut departures = Vec::new();
     let mut stopped = Vec::new();
+    let mut placement = placement::of(situation);
     for row in situation.rows().rev().filter(is_on_node) {
         let way = way(situation, row, request);
         let (switchover, mut objections) = match switchover(situation, row, way, request) {
             Ok(switchover) => (switchover, Vec::new()),
             Err(objections) => (None, objections),
         };
+        let down = Down::of(row, switchover.as_ref());
         if objections.is_empty() {
             objections = check_departure(situation, row, way, switchover.as_ref(), request);
-            objections.extend(check_together(
-                situation,
-                row,
-                switchover.as_ref(),
-                &stopped,
-            ));
+            objections.extend(check_together(situation, row, &down, &stopped));
+            if matches!(way, Way::Move | Way::Migrate) {
+                objections.extend(place(situation, &mut placement, &row.pod, node));
+            }
         }
 
         let (accepted, objections) = match request.overrides.accept(objections) {
@@ -165,12 +169,7 @@ pub fn departures(situation: &Situation<'_>, request: &Drain) -> Vec<Departure> 
             },
         };
         if way == Way::Stop && objections.is_empty() {
-            stopped.push(
-                switchover
-                    .as_ref()
-                    .map_or(&row.pod, |switchover| &switchover.to)
-                    .clone(),
-            );
+            stopped.push(down);
         }
 
         departures.push(Departure {
@@ -185,6 +184,52 @@ pub fn departures(situation: &Situation<'_>, request: &Drain) -> Vec<Departure> 
     }
     keep_running_if_one_stays(&mut departures, node);
     departures
+}
+
+/// Gives a member that leaves a node its next one, and returns the reason against that.
+fn place(
+    situation: &Situation<'_>,
+    placement: &mut Placement<'_>,
+    member: &PodName,
+    drained: &NodeName,
+) -> Option<Objection> {
+    let nodes_for = |volumes: &[&Volume]| -> Vec<&Node> {
+        let nodes = situation.snapshot.nodes.iter();
+        nodes
+            .filter(|node| node.name() != *drained && situation.can_run(member, volumes, node))
+            .collect()
+    };
+    let mut nodes = nodes_for(&situation.mounted_volumes(member));
+    if nodes.is_empty() {
+        // Its volumes are copied.
+        nodes = nodes_for(&[]);
+    }
+    let objection = placement::check(placement, member, &nodes);
+    let ranked = nodes.iter();
+    let best = ranked.min_by_key(|node| placement::rank(situation, placement, member, node))?;
+    placement.move_to(member, &best.name());
+    objection
+}
+
+/// A member that is down on the node, once any switchover from a member there has happened.
+struct Down {
+    name: PodName,
+    /// The member that has its future role now. After a switchover, that is the candidate.
+    stand_in: PodName,
+}
+
+impl Down {
+    fn of(row: &Row, switchover: Option<&Switchover>) -> Self {
+        let (name, stand_in) = match switchover {
+            Some(one) if one.is_exchange => (&one.to, &one.to),
+            Some(one) => (&row.pod, &one.to),
+            None => (&row.pod, &row.pod),
+        };
+        Self {
+            name: name.clone(),
+            stand_in: stand_in.clone(),
+        }
+    }
 }
 
 /// A node that keeps one member cannot go down. Stopping the others would gain nothing, and would
@@ -432,20 +477,21 @@ pub(in crate::planner) fn check_eviction(
     found
 }
 
-/// The reasons against a member being down together with those of its database that are `stopped`
-/// before it.
+/// The reasons against a member being down together with those of its database that are stopped
+/// `earlier`.
 fn check_together(
     situation: &Situation<'_>,
     row: &Row,
-    switchover: Option<&Switchover>,
-    stopped: &[PodName],
+    down: &Down,
+    earlier: &[Down],
 ) -> Vec<Objection> {
-    if stopped.is_empty() || row.node.is_none() {
+    if earlier.is_empty() || row.node.is_none() {
         return Vec::new();
     }
 
-    let member = switchover.map_or(&row.pod, |switchover| &switchover.to);
-    let shortages = may_stop_after(situation, member, stopped);
+    let stand_ins: Vec<PodName> = earlier.iter().map(|one| one.stand_in.clone()).collect();
+    let stopped: Vec<PodName> = earlier.iter().map(|one| one.name.clone()).collect();
+    let shortages = may_stop_after(situation, &down.stand_in, &stand_ins);
     let pdbs = situation.pdbs_of(&row.pod).into_iter();
     let exhausted = pdbs.filter(|pdb| {
         let is_covered = |other: &&PodName| situation.pdbs_of(other).contains(pdb);
@@ -460,14 +506,25 @@ fn check_together(
         ))
     });
     let hint = text!(
-        "first move it to another node: {}",
+        "first move {} to another node: {}",
+        row.pod,
         migrate_command(situation, &row.pod)
     );
+    let when = if down.name != row.pod {
+        format!(
+            "after {} has exchanged its volumes with {}, ",
+            down.name, row.pod
+        )
+    } else if down.stand_in != row.pod {
+        format!("after the switchover to {}, ", down.stand_in)
+    } else {
+        String::new()
+    };
     let together = |objection: Objection| {
         let reason = format!(
-            "{} would be down together with {}: {}",
-            row.pod,
-            list(stopped),
+            "{when}{} would be down together with {}, and then {}",
+            down.name,
+            list(&stopped),
             objection.reason
         );
         Objection {

@@ -23,6 +23,7 @@ pub(super) mod last_save;
 pub(super) mod members;
 pub(super) mod objections;
 pub(super) mod owner;
+pub(super) mod placement;
 pub(super) mod pooler;
 pub(super) mod rejected_login;
 pub(super) mod rejoined;

@@ -4,7 +4,7 @@ use super::crash_loop::is_server_down;
 use super::rejected_login;
 use crate::analyze::facts::{PodState, Row};
 use crate::model::{
-    Code, CopyState, Known, Member, Needs, ObjectionKind, PodName, Role, Severity, Verdict,
+    Code, CopyState, Finding, Known, Member, Needs, ObjectionKind, PodName, Role, Severity, Verdict,
 };
 use crate::phrase::bytes;
 use crate::planner::Situation;
@@ -76,7 +76,10 @@ pub(crate) fn is_in_sync(situation: &Situation<'_>, pod: &PodName) -> Verdict {
             .zip(member.system_id.as_ref())
             .is_some_and(|(id, own)| id != own)
     };
-    if let Some(other) = topology.members.iter().find(differs) {
+    // Another replica may have the data of another cluster itself, and wait for its own rebuild.
+    let has_primary = topology.primaries().any(|primary| primary.pod != *pod);
+    let is_reference = |other: &&Member| !has_primary || situation.is_primary(&other.pod);
+    if let Some(other) = topology.members.iter().filter(is_reference).find(differs) {
         return Verdict::broken(format!(
             "{pod} has the data of another cluster than {}",
             other.pod
@@ -92,36 +95,8 @@ pub(crate) fn is_in_sync(situation: &Situation<'_>, pod: &PodName) -> Verdict {
         };
     }
 
-    let is_joining = |code| {
-        matches!(
-            code,
-            Code::MembersChanging
-                | Code::PodWithoutMember
-                | Code::SeparateCluster
-                | Code::TwoPrimaries
-        )
-    };
-
-    // A member without a node runs no server, so findings about it do not concern `pod`.
-    let is_unscheduled = |name: &PodName| {
-        situation
-            .pod(name)
-            .is_none_or(|pod| pod.node.is_none() || pod.is_held_down())
-    };
-    let down = || {
-        topology
-            .members
-            .iter()
-            .filter(|other| other.pod != *pod && is_unscheduled(&other.pod))
-    };
-    let mut findings = topology
-        .findings
-        .iter()
-        .filter(|finding| !down().any(|other| finding.subject.is_pod(&other.pod)));
-    if let Some(finding) = findings.find(|finding| {
-        is_joining(finding.code)
-            || (finding.code == Code::ReplicationBroken && finding.subject.is_pod(pod))
-    }) {
+    let mut findings = topology.findings.iter();
+    if let Some(finding) = findings.find(|finding| delays(situation, finding, pod)) {
         return Verdict::not_yet(finding.message());
     }
 
@@ -138,6 +113,25 @@ pub(crate) fn is_in_sync(situation: &Situation<'_>, pod: &PodName) -> Verdict {
         Known::Value(Role::Replica) if topology.is_delayed(pod) => follows_with_delay(member),
         Known::Value(Role::Replica) => has_caught_up(member, situation.max_lag_bytes),
         Known::Value(Role::Peer) => Verdict::Passes,
+    }
+}
+
+/// Whether a finding shows that a member has not joined yet. The state of another member does not,
+/// unless that member runs a cluster of its own.
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "most findings are about other things"
+)]
+fn delays(situation: &Situation<'_>, finding: &Finding, pod: &PodName) -> bool {
+    let mut members = situation.topology.members.iter();
+    let other = members.find(|other| other.pod != *pod && finding.subject.is_pod(&other.pod));
+    match finding.code {
+        Code::ReplicationBroken => finding.subject.is_pod(pod),
+        Code::MembersChanging | Code::PodWithoutMember => other.is_none(),
+        Code::SeparateCluster | Code::TwoPrimaries => {
+            other.is_none_or(|other| !is_server_down(situation, &other.pod))
+        }
+        _ => false,
     }
 }
 

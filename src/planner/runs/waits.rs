@@ -563,7 +563,7 @@ pub(super) fn failed_node_of(snapshot: &Snapshot, volume: &Volume) -> Option<Nod
     if !snapshot.has_read(Resource::Nodes) {
         return None;
     }
-    let nodes = NodeIndex::new(&snapshot.nodes);
+    let nodes = NodeIndex::new(snapshot);
     if let Some(name) = nodes.reach(volume).node() {
         if nodes.get(name).is_some_and(Node::is_ready) {
             return None;

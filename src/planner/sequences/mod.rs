@@ -6,7 +6,7 @@
 //!   lists, with any candidate. In `drain` it covers plans of the same kind, because an exchange
 //!   changes which member is on the node.
 //! - `tasks` asks for each plan: the downtime or the source of a copy is known only after the run
-//!   before it.
+//!   before it. The rebuilds of fenced members have no downtime, so `rebuild` asks once for all.
 //!
 //! After an outline, only the overrides that it has listed apply, and a switchover with a new
 //! caveat asks again.

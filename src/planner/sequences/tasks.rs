@@ -1,11 +1,10 @@
-//! Runs that are confirmed one by one: a migration after its switchover, and the rebuilds after an
-//! adoption.
+//! Runs in a fixed order: a migration after its switchover, and the rebuilds of several members.
 
 use super::Decision;
 use crate::model::{Objection, PodName};
-use crate::plan::{MigrateOptions, Sequence};
-use crate::planner::Situation;
+use crate::plan::{Account, MigrateOptions, Plan, Sequence, Summary};
 use crate::planner::operations::adopt::awaits_rebuild;
+use crate::planner::{Cost, Situation};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Task {
@@ -50,7 +49,7 @@ pub fn next(situation: &Situation<'_>, tasks: &[Task]) -> Decision<(Task, Vec<Ta
 }
 
 /// What the run of a task stores for `resume`.
-pub fn sequence_of(task: &Task, later: &[Task]) -> Option<Sequence> {
+pub fn sequence_of(task: &Task, later: &[Task], follows_adoption: bool) -> Option<Sequence> {
     match task {
         Task::Switchover { from, options, .. } => Some(Sequence::Migration {
             pod: from.clone(),
@@ -58,12 +57,32 @@ pub fn sequence_of(task: &Task, later: &[Task]) -> Option<Sequence> {
         }),
         Task::Migration(_) => None,
         Task::Rebuild(_) => {
-            let replicas = std::iter::once(task)
-                .chain(later)
-                .map(|one| one.member().clone());
-            Some(Sequence::Adoption {
-                replicas: replicas.collect(),
+            let all = std::iter::once(task).chain(later);
+            let members = all.map(|one| one.member().clone()).collect();
+            Some(if follows_adoption {
+                Sequence::Adoption { replicas: members }
+            } else {
+                Sequence::Rebuild { members }
             })
         }
+    }
+}
+
+/// The fenced members of a database, the lowest ordinal first.
+pub fn fenced_members(situation: &Situation<'_>) -> Vec<PodName> {
+    let members = situation.rows().map(|row| row.pod.clone());
+    members
+        .filter(|member| awaits_rebuild(situation, member))
+        .collect()
+}
+
+/// What the user accepts with the rebuilds of fenced members.
+pub fn cost_of_rebuilds(plans: &[Plan]) -> Cost {
+    let account = Account::of(plans);
+    Cost {
+        summary: Summary::promising(account.promise()),
+        account,
+        caveats: Vec::new(),
+        irreversible: "not possible once a member has its new volumes; the old ones are kept",
     }
 }

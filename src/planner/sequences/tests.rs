@@ -126,9 +126,9 @@ fn a_switchover_stores_its_migration_and_is_not_waited_for() {
         tasks::next(&healthy.situation(), &both),
         Decision::Run((switchover.clone(), later.clone()))
     );
-    let stored = tasks::sequence_of(&switchover, &later);
+    let stored = tasks::sequence_of(&switchover, &later, false);
     assert!(matches!(stored, Some(Sequence::Migration { .. })));
-    assert_eq!(tasks::sequence_of(&migration, &[]), None);
+    assert_eq!(tasks::sequence_of(&migration, &[], false), None);
 
     let passing = [Rule::Pdb.transient("pdb/db allows no disruption")];
     assert!(migration.may_wait_for(&passing));

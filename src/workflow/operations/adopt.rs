@@ -190,6 +190,7 @@ pub(super) async fn rebuild_replicas(
             ..settings.rebuild()
         },
         queue: replicas.iter().cloned().map(Task::Rebuild).collect(),
+        consent: None,
     };
     let Err(mut failure) = runner.drive(&mut tasks, journals, interrupt).await else {
         if runner.settings.applies_changes() {

@@ -1,4 +1,4 @@
-//! `migrate` and `rebuild`: give a member another node, or other volumes.
+//! `migrate`: gives a member another node, or other volumes.
 
 use std::time::Duration;
 
@@ -6,8 +6,7 @@ use k8s_openapi::api::core::v1::Node;
 use tokio::time::Instant;
 
 use super::member::Member;
-use super::resize::NewVolumes;
-use super::restart;
+use super::resize::{self, NewVolumes};
 use super::tasks::Tasks;
 use crate::cluster::{Cluster, Scope};
 use crate::execute::Interrupt;
@@ -33,7 +32,8 @@ pub(crate) async fn run(
     volumes: &NewVolumes,
     request: Migrate,
 ) -> Result<(), Failure> {
-    let changes_volumes = volumes.bytes.is_some() || volumes.class.is_some();
+    let changes_volumes =
+        volumes.bytes.is_some() || volumes.class.is_some() || volumes.access_mode.is_some();
     let wanted = if changes_volumes {
         Wanted::Either
     } else {
@@ -46,21 +46,20 @@ pub(crate) async fn run(
         }
         found => found?,
     };
-    let set = target.set()?;
     let interrupt = &Interrupt::default();
     if !changes_volumes {
         let member = member_to_move(runner, &target).await?;
-        return Box::pin(migrate(runner, set, &member, &request, interrupt)).await;
+        return Box::pin(migrate(runner, target.set()?, &member, &request, interrupt)).await;
     }
 
     let mut volumes = volumes.clone();
     if let Some(named) = &target.volume {
         volumes.templates = vec![named.clone()];
     }
-    let storage = volumes.change(set)?;
     if let Some(pod) = &target.member {
+        let set = target.set()?;
         let request = Migrate {
-            volume: Some(storage.volume),
+            volume: Some(volumes.change(set)?.volume),
             may_stay: true,
             ..request
         };
@@ -70,11 +69,13 @@ pub(crate) async fn run(
         let message = "--to needs one member: all members stay on their nodes";
         return Err(Failure::new(FailureKind::Usage, message));
     }
-    let storage = StorageChange {
-        copy: request.copy,
-        ..storage
+    let change = |set: &Workload| {
+        Ok(StorageChange {
+            copy: request.copy.clone(),
+            ..volumes.change(set)?
+        })
     };
-    restart::change_storage(runner, &target, RestartKind::Migration, storage).await
+    resize::change_sets(runner, &target, RestartKind::Migration, change).await
 }
 
 /// Without replicas, that is the only member that has left a PVC.
@@ -212,28 +213,7 @@ async fn migrate(
         reader: reader.clone(),
         request,
         queue: vec![switchover, Task::Migration(pod.clone())],
+        consent: None,
     };
     runner.drive(&mut tasks, journals, interrupt).await
-}
-
-/// Gives a member new volumes, and resyncs it from the other members.
-pub(crate) async fn rebuild(
-    runner: Runner<'_>,
-    name: &Name,
-    to: Option<NodeName>,
-) -> Result<(), Failure> {
-    let target = runner.find(name, Wanted::Member).await?;
-    let (set, pod) = (target.set()?, &target.one_member()?);
-    let reader = &runner.reader(&WorkloadRef::of(set)).with_attachments(true);
-    let request = Migrate {
-        to,
-        ..runner.settings.rebuild()
-    };
-    Member {
-        runner,
-        reader,
-        pod,
-    }
-    .run(set, &request)
-    .await
 }

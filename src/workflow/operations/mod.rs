@@ -11,6 +11,7 @@ mod member;
 pub(crate) mod migrate;
 pub(crate) mod promote;
 mod promotion;
+pub(crate) mod rebuild;
 pub(crate) mod recreate;
 pub(crate) mod report;
 pub(crate) mod resize;

@@ -2,7 +2,7 @@
 
 use itertools::Itertools;
 
-use super::{adopt, drain, migrate, restart};
+use super::{adopt, drain, migrate, rebuild, restart};
 use crate::execute::Interrupt;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{Journals, StoredRuns};
@@ -173,6 +173,9 @@ async fn continue_sequence(
                 runner, plan, replicas, journals, interrupt,
             ))
             .await
+        }
+        Sequence::Rebuild { members } => {
+            Box::pin(rebuild::resume(runner, plan, members, journals, interrupt)).await
         }
         Sequence::Drain(stored) => Box::pin(drain::resume(runner, plan, stored, interrupt)).await,
     }

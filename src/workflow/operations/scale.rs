@@ -7,15 +7,16 @@ use crate::engines;
 use crate::execute::effects::pod_template;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::Journals;
-use crate::model::{Command, Overrides, Pod, PodName, Request, Workload};
-use crate::phrase::text;
+use crate::model::{Command, Overrides, Pod, PodName, Request, Snapshot, Workload};
+use crate::phrase::{agree, few, text};
 use crate::plan::{Plan, RunId, WorkloadRef};
 use crate::planner::{
-    ScaleDown, ScaleUp, rejected_member, scale_down, scale_up, unverified_objection,
+    ScaleDown, ScaleUp, refuse_other_pod, rejected_member, removed_members, scale_down, scale_up,
+    unverified_objection,
 };
 use crate::workflow::runner::Runner;
 use crate::workflow::runner::advice::planned_hint;
-use crate::workflow::target::{Name, Wanted};
+use crate::workflow::target::{Name, Target, Wanted};
 
 /// The most members that one run adds: its journal is limited to 1 MiB.
 const MAX_ADDED: u32 = 50;
@@ -29,7 +30,8 @@ pub(crate) enum Replicas {
 }
 
 pub(crate) struct Down {
-    pub(crate) replicas: Replicas,
+    /// `None` removes the pod that is named.
+    pub(crate) replicas: Option<Replicas>,
     /// The number that the user expects now.
     pub(crate) current: Option<u32>,
     pub(crate) to_zero: bool,
@@ -42,13 +44,12 @@ fn usage(message: String) -> Failure {
 }
 
 /// Finds the StatefulSet to scale. The name of a database means the one with its replicas.
-async fn find_scaled(runner: Runner<'_>, name: &Name) -> Result<Workload, Failure> {
-    let target = runner.find(name, Wanted::Database).await?;
+async fn find_scaled(runner: Runner<'_>, target: &Target) -> Result<Workload, Failure> {
     let several = match target.set() {
         Ok(set) => return Ok(set.clone()),
         Err(several) => several,
     };
-    let reader = runner.reader_for(&target);
+    let reader = runner.reader_for(target);
     let snapshot = reader.read().await?;
     reader
         .situation(&snapshot)?
@@ -64,6 +65,33 @@ fn report_unchanged(runner: Runner<'_>, set: &Workload) {
         set.replicas
     );
     runner.context.nothing_to_do(&message);
+}
+
+/// The StatefulSet may have more pods than replicas, so that its user expects a change.
+async fn warn_out_of_range(runner: Runner<'_>, set: &Workload) -> Result<(), Failure> {
+    let only_set = Snapshot {
+        workloads: vec![set.clone()],
+        ..Snapshot::default()
+    };
+    let snapshot = runner
+        .reader(&WorkloadRef::of(set))
+        .read_pods(&only_set)
+        .await?;
+    let mut pods: Vec<PodName> = snapshot
+        .pods_of(&[set])
+        .into_iter()
+        .map(Pod::name)
+        .collect();
+    pods.retain(|pod| !set.has_member(pod.as_str()));
+    if !pods.is_empty() {
+        runner.context.ui.warn(&text!(
+            "{} {} out of range, but not deleted yet: {} shows why",
+            few(&pods),
+            agree(pods.len(), "is"),
+            set.command("status", "")
+        ));
+    }
+    Ok(())
 }
 
 /// The error for a number of replicas that only the other command reaches.
@@ -104,7 +132,8 @@ fn scaled_by_another(replicas: u32) -> Failure {
 }
 
 pub(crate) async fn down(runner: Runner<'_>, name: &Name, request: &Down) -> Result<(), Failure> {
-    let set = find_scaled(runner, name).await?;
+    let target = runner.find(name, Wanted::Database).await?;
+    let set = find_scaled(runner, &target).await?;
     let from = set.replicas;
     if let Some(expected) = request.current
         && expected != from
@@ -113,7 +142,15 @@ pub(crate) async fn down(runner: Runner<'_>, name: &Name, request: &Down) -> Res
             "the StatefulSet has {from} replicas, not {expected} (--current-replicas)"
         )));
     }
-    let to = match request.replicas {
+    let replicas = match (request.replicas, &target.member) {
+        (Some(replicas), _) => replicas,
+        (None, Some(_)) => Replicas::By(1),
+        (None, None) => {
+            let message = format!("specify how many replicas {} keeps", set.display());
+            return Err(usage(message).hint("pass --replicas N or --by K"));
+        }
+    };
+    let to = match replicas {
         Replicas::Exactly(to) => to,
         Replicas::By(by) if by <= from => from - by,
         Replicas::By(by) => {
@@ -125,12 +162,19 @@ pub(crate) async fn down(runner: Runner<'_>, name: &Name, request: &Down) -> Res
     if to > from {
         return Err(wrong_direction(runner, &set, to).await);
     }
+    let reader = runner.reader(&WorkloadRef::of(&set));
+    if let Some(pod) = &target.member
+        && !removed_members(&set, to).contains(pod)
+    {
+        let snapshot = reader.clone().with_attachments(true).read().await?;
+        let situation = reader.situation(&snapshot)?;
+        return Err(runner.refused(refuse_other_pod(&situation, pod, to), &situation));
+    }
     if to == from {
         report_unchanged(runner, &set);
-        return Ok(());
+        return warn_out_of_range(runner, &set).await;
     }
 
-    let reader = runner.reader(&WorkloadRef::of(&set));
     let build_plan = async || {
         let snapshot = reader.read().await?;
         let plan_with = async |overrides: Overrides| {
@@ -164,7 +208,7 @@ pub(crate) async fn up(
     replicas: Replicas,
     delete_pvcs: bool,
 ) -> Result<(), Failure> {
-    let set = find_scaled(runner, name).await?;
+    let set = find_scaled(runner, &runner.find_whole(name).await?).await?;
     let from = set.replicas;
     let to = match replicas {
         Replicas::Exactly(to) => to,

@@ -1,4 +1,4 @@
-//! Runs a sequence whose plans are confirmed one by one.
+//! Runs a sequence of tasks.
 
 use std::cell::Cell;
 
@@ -7,8 +7,8 @@ use super::promotion::Promotion;
 use crate::execute::Interrupt;
 use crate::failure::Failure;
 use crate::journal::Journals;
-use crate::model::Snapshot;
-use crate::plan::{Approved, Plan};
+use crate::model::{Overrides, Snapshot};
+use crate::plan::{Approved, Consent, Plan};
 use crate::planner::Migrate;
 use crate::planner::sequences::tasks::Task;
 use crate::planner::sequences::{SETTLE_TIME, tasks};
@@ -20,6 +20,8 @@ pub(super) struct Tasks<'a> {
     pub(super) reader: Reader<'a>,
     pub(super) request: &'a Migrate,
     pub(super) queue: Vec<Task>,
+    /// The answer to an outline of all tasks. Without one, each plan is confirmed by itself.
+    pub(super) consent: Option<Consent>,
 }
 
 impl Tasks<'_> {
@@ -74,9 +76,18 @@ impl Runs for Tasks<'_> {
         };
         let build_plan = async || {
             let plan = Box::pin(unless_interrupted(interrupt, plan())).await?;
-            Ok(plan.in_sequence(tasks::sequence_of(&task, &later)))
+            let sequence = tasks::sequence_of(&task, &later, self.request.follows_adoption);
+            Ok(plan.in_sequence(sequence))
         };
-        match Box::pin(self.runner.approve(journals, build_plan)).await {
+        let approval = async {
+            let (Some(consent), Overrides::Shown(shown)) = (self.consent, &self.request.overrides)
+            else {
+                return self.runner.approve(journals, build_plan).await;
+            };
+            let plan = self.runner.finish(build_plan().await?).await?;
+            Ok(Some(plan.accepting_only(shown.clone()).approve(consent)))
+        };
+        match Box::pin(approval).await {
             Ok(Some(approved)) => {
                 self.queue = later;
                 Ok(Next::Run(Box::new(approved)))

@@ -112,6 +112,20 @@ impl<'a> Runner<'a> {
         Box::pin(Target::find(name, wanted, self.context, self.cluster)).await
     }
 
+    /// Finds the database for a command that changes all members, and says so if a member is named.
+    pub(crate) async fn find_whole(self, name: &Name) -> Result<Target, Failure> {
+        let target = self.find(name, Wanted::Database).await?;
+        if let Some(member) = &target.member
+            && !target.name.is_standalone()
+        {
+            let set = target.sets[0].display();
+            self.context.ui.warn(&format!(
+                "this command applies to all of {set}, and not only to {member}"
+            ));
+        }
+        Ok(target)
+    }
+
     pub(crate) fn reader(self, set: &WorkloadRef) -> Reader<'a> {
         Reader::new(
             self.context,
@@ -178,10 +192,7 @@ impl<'a> Runner<'a> {
         build_plan: impl AsyncFn() -> Result<Plan, Failure>,
     ) -> Result<Option<Approved>, Failure> {
         let overrides = &self.settings.overrides();
-        let build_plan = async || {
-            let plan = Box::pin(build_plan()).await?;
-            self.complete(self.with_snapshots(plan).await?)
-        };
+        let build_plan = async || self.finish(Box::pin(build_plan()).await?).await;
 
         // Check for an unfinished run before planning: its partial changes could cause a misleading
         // refusal.
@@ -248,6 +259,11 @@ impl<'a> Runner<'a> {
             }
             tokio::time::sleep(SETTLE_INTERVAL).await;
         }
+    }
+
+    /// Like [`Self::complete`], for a plan that takes the snapshots of `--snapshot` itself.
+    pub(crate) async fn finish(&self, plan: Plan) -> Result<Plan, Failure> {
+        self.complete(self.with_snapshots(plan).await?)
     }
 
     /// Adds the flags that apply to every plan, and checks that it may run.

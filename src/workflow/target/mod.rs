@@ -111,6 +111,18 @@ impl Target {
         Self::find(&name, Wanted::Database, context, cluster).await
     }
 
+    /// The same database, as if the user had named one of its StatefulSets.
+    pub(crate) fn narrowed_to(&self, set: &Workload) -> Self {
+        let mut sets = self.sets.clone();
+        sets.sort_by_key(|one| one.name() != set.name());
+        Self {
+            name: set.name(),
+            sets,
+            member: None,
+            volume: None,
+        }
+    }
+
     /// The StatefulSet that was named, or the only one.
     pub(crate) fn set(&self) -> Result<&Workload, Failure> {
         only_set(&Vec::from_iter(&self.sets), &self.name)

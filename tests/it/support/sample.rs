@@ -21,7 +21,7 @@ pub(crate) fn sample_every<T>(
     chosen.into_iter()
 }
 
-fn seed() -> usize {
+pub(crate) fn seed() -> usize {
     let seed = std::env::var("KUBECTL_STATEFUL_SEED");
     seed.map_or(0, |seed| {
         seed.parse().expect("KUBECTL_STATEFUL_SEED is a number")

@@ -17,6 +17,7 @@ mod read_set;
 mod report;
 mod roles;
 mod single;
+pub(crate) mod states;
 mod switchovers;
 mod traffic;
 mod volume_watch;

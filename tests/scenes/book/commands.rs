@@ -83,6 +83,8 @@ fn scene_name(line: &str) -> &'static str {
         "upgrade"
     } else if has(" --failover") {
         "dead-node"
+    } else if has(" rebuild db ") || line.ends_with(" rebuild db") {
+        "fenced"
     } else if has(" --to-revision") {
         "stuck-rollout"
     } else if has(" orders") {

@@ -85,6 +85,10 @@ service-selects-nothing:
   objects: {Service/db: {spec: {selector: {app: other}}}}
 name-missing:
   objects: {EndpointSlice/db-lq2wv: null}
+pod-out-of-range:
+  objects:
+    StatefulSet/db: {spec: {replicas: 2}}
+    Pod/db-1: null
 node-shared:
   objects: {Pod/db-2: {spec: {nodeName: node-1}}}
 zone-shared:

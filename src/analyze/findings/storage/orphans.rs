@@ -45,6 +45,20 @@ pub(crate) fn find(
     };
     let noun = if orphaned.len() == 1 { "pvc/" } else { "PVCs " };
     let is = if orphaned.len() == 1 { "is" } else { "are" };
+    if orphaned.iter().all(|one| one.claim.is_unbound()) {
+        let sentence = format!("{noun}{listed} {is} orphaned");
+        let delete = Change::DeleteClaims(names.into_iter().map(ClaimName).collect());
+        let finding = Finding::sentence(
+            Severity::Note,
+            Code::ClaimsOrphaned,
+            &first.claim.name,
+            sentence,
+        )
+        .evidence(describe_range(context))
+        .why("a PVC that is still Pending has no data, but counts toward a quota");
+        findings.push(finding.next(context.change(delete)));
+        return;
+    }
     let has_own_primary = (context.workload.replicas > 0 || !topology.members.is_empty())
         && topology.upstream.is_none();
     let primary = orphaned

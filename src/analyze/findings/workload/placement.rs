@@ -1,12 +1,17 @@
-//! Members that share a node or a zone although others are free.
+//! Members that share a node whose failure the database would not survive, or a node or a zone
+//! although others are free.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use itertools::Itertools;
 
 use crate::analyze::facts::context::{DatabaseContext, OrdinalContext, SetContext};
+use crate::analyze::facts::placement::{Loss, Placement};
 use crate::analyze::findings::storage::volumes;
-use crate::model::{Code, Finding, Remedy, Request, Resource, Severity};
+use crate::model::{
+    Code, Finding, Known, Node, NodeName, PodName, Remedy, Request, Resource, Role, Severity,
+    Topology,
+};
 use crate::phrase;
 
 /// Maximum number of free nodes or zones in a message.
@@ -15,9 +20,10 @@ const MAX_LISTED_NAMES: usize = 3;
 pub(crate) fn find(
     database: &DatabaseContext<'_>,
     context: &SetContext<'_>,
+    topology: &Topology,
     findings: &mut Vec<Finding>,
 ) {
-    if report_all_on_one_node(database, findings) {
+    if report_indispensable_nodes(database, topology, findings) {
         return;
     }
     if !context.index.has_read(Resource::Nodes) || context.workload.replicas < 2 {
@@ -25,14 +31,9 @@ pub(crate) fn find(
     }
     let mut by_node: BTreeMap<&str, Vec<&OrdinalContext<'_>>> = BTreeMap::new();
     let mut by_zone: BTreeMap<&str, Vec<&OrdinalContext<'_>>> = BTreeMap::new();
-    // The other StatefulSets occupy nodes, too. They may be of another kind, which is meant to
+    // The other StatefulSets occupy zones, too. They may be of another kind, which is meant to
     // share one.
     for ordinal in database.ordinals() {
-        by_node.extend(
-            ordinal
-                .node
-                .map(|node| (node.meta.name.as_str(), Vec::new())),
-        );
         by_zone.extend(
             ordinal
                 .node
@@ -55,24 +56,108 @@ pub(crate) fn find(
     }
 }
 
-/// Reports a database whose only copies are on one node, even if no other node is free.
-fn report_all_on_one_node(database: &DatabaseContext<'_>, findings: &mut Vec<Finding>) -> bool {
+/// Reports the nodes whose failure costs the quorum or every copy, even if no other node is free.
+fn report_indispensable_nodes(
+    database: &DatabaseContext<'_>,
+    topology: &Topology,
+    findings: &mut Vec<Finding>,
+) -> bool {
+    let index = database.first().index;
     let members = || database.sets.iter().flat_map(SetContext::desired_ordinals);
-    let pinned = members().map(OrdinalContext::pinned_to).all_equal_value();
-    let (Ok(Some(node)), 2..) = (pinned, members().count()) else {
+    let nodes: Vec<Option<NodeName>> = members().map(working_node).collect();
+    if nodes.iter().flatten().all_unique() {
         return false;
-    };
-    for ordinal in members() {
-        let predicate = format!("shares {node}, and all their volumes are pinned to it");
-        let finding = Finding::new(
-            Severity::Warning,
-            Code::NodeShared,
-            &ordinal.name,
-            predicate,
-        );
-        findings.push(finding.why("if that node fails, every copy of the data is unavailable"));
     }
-    true
+    let placed = members().zip(&nodes);
+    let placement = Placement::new(
+        topology,
+        placed.map(|(one, node)| (&one.name, node.as_ref())),
+    );
+
+    // Nobody can spread the members of a cluster with one node.
+    let has_other_nodes = index.snapshot().nodes.len() > 1 || !nodes.iter().flatten().all_equal();
+    let severity = if has_other_nodes {
+        Severity::Warning
+    } else {
+        Severity::Note
+    };
+    let mut endangered: BTreeMap<&NodeName, (Loss, Vec<&OrdinalContext<'_>>)> = BTreeMap::new();
+    for (ordinal, node) in members().zip(&nodes) {
+        if let Some(node) = node
+            && let Some(loss) = placement.loss_with(&ordinal.name, node)
+        {
+            let (_, sharing) = endangered.entry(node).or_insert((loss, Vec::new()));
+            sharing.push(ordinal);
+        }
+    }
+    let free = free_nodes(database);
+    for (node, (loss, sharing)) in &endangered {
+        let predicate = describe_sharing(node.as_str(), sharing, &free);
+        let moved = easiest_to_move(topology, sharing);
+        let is_better = |other: &&Node| placement.loss_with(moved, &other.name()).is_none();
+        let can_move = index.usable_nodes().iter().any(is_better);
+        let remedy = can_move.then(|| move_away(database, moved));
+        for ordinal in sharing {
+            let finding = Finding::new(severity, Code::NodeShared, &ordinal.name, &predicate)
+                .why(format!("a failure of that node costs {loss}"));
+            findings.push(remedy.clone().into_iter().fold(finding, Finding::remedy));
+        }
+    }
+    !endangered.is_empty()
+}
+
+/// The node to which the volume of a member is pinned, or else the node of its pod. A fenced member
+/// has no node.
+fn working_node(ordinal: &OrdinalContext<'_>) -> Option<NodeName> {
+    if ordinal.is_fenced() {
+        return None;
+    }
+    let of_volume = ordinal.pinned_to().map(NodeName::from);
+    of_volume.or_else(|| ordinal.pod?.node.clone())
+}
+
+/// Some usable nodes without a member.
+fn free_nodes(database: &DatabaseContext<'_>) -> Vec<String> {
+    let used = database.ordinals().filter_map(|ordinal| ordinal.node);
+    let used: BTreeSet<&str> = used.map(|node| node.meta.name.as_str()).collect();
+    let usable = database.first().index.usable_nodes().iter();
+    usable
+        .filter(|node| !used.contains(node.meta.name.as_str()))
+        .map(|node| node.meta.name.clone())
+        .take(MAX_LISTED_NAMES + 1)
+        .collect()
+}
+
+fn describe_sharing(node: &str, members: &[&OrdinalContext<'_>], free: &[String]) -> String {
+    let others = if free.is_empty() {
+        String::new()
+    } else {
+        format!(", although {} no member", describe_free(free))
+    };
+    let pinned = if members.iter().any(|ordinal| ordinal.pinned_to().is_some()) {
+        "; their volumes are pinned to that node"
+    } else {
+        ""
+    };
+    format!("shares {node}{others}{pinned}")
+}
+
+/// The last replica among members that share a node, or else the last of them.
+fn easiest_to_move<'o>(topology: &Topology, members: &[&'o OrdinalContext<'_>]) -> &'o PodName {
+    let is_replica = |pod: &&PodName| {
+        let member = topology.member(pod);
+        member.is_some_and(|member| member.role == Known::Value(Role::Replica))
+    };
+    let mut names = members.iter().map(|ordinal| &ordinal.name);
+    names
+        .rfind(is_replica)
+        .unwrap_or(&members[members.len() - 1].name)
+}
+
+fn move_away(database: &DatabaseContext<'_>, member: &PodName) -> Remedy {
+    let action = format!("move {member} away; required anti-affinity would keep them apart");
+    let migrate = database.first().plugin(Request::Migrate(member.clone()));
+    Remedy::new(action, migrate)
 }
 
 fn report_shared_nodes(
@@ -83,31 +168,12 @@ fn report_shared_nodes(
     if by_node.values().all(|members| members.len() < 2) {
         return;
     }
-    let usable = database
-        .first()
-        .index
-        .usable_nodes()
-        .iter()
-        .map(|node| node.meta.name.as_str());
-    let free: Vec<String> = usable
-        .filter(|name| !by_node.contains_key(name))
-        .map(str::to_owned)
-        .take(MAX_LISTED_NAMES + 1)
-        .collect();
+    let free = free_nodes(database);
     if free.is_empty() {
         return;
     }
     for (node, members) in by_node.iter().filter(|(_, members)| members.len() > 1) {
-        let bound = members.iter().any(|ordinal| ordinal.pinned_to().is_some());
-        let bound = if bound {
-            "; their volumes are pinned to that node"
-        } else {
-            ""
-        };
-        let predicate = format!(
-            "shares {node}, although {} no member{bound}",
-            describe_free(&free)
-        );
+        let predicate = describe_sharing(node, members, &free);
         report_colocated(
             database,
             Code::NodeShared,
@@ -185,19 +251,10 @@ fn report_colocated(
     );
     // A migration leaves the node, but not always the zone. The last member is the least likely to
     // be the primary.
-    let remedy = members
-        .last()
-        .filter(|_| code == Code::NodeShared)
-        .map(|last| {
-            let action = format!(
-                "move {} away; required anti-affinity would keep them apart",
-                last.name
-            );
-            Remedy::new(
-                action,
-                database.first().plugin(Request::Migrate(last.name.clone())),
-            )
-        });
+    let remedy = match members.last() {
+        Some(last) if code == Code::NodeShared => Some(move_away(database, &last.name)),
+        Some(_) | None => None,
+    };
     for ordinal in members {
         let finding =
             Finding::new(Severity::Warning, code, &ordinal.name, predicate).why(why.clone());

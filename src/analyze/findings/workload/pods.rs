@@ -8,7 +8,8 @@ use crate::analyze::findings::crash::crashing_container;
 use crate::analyze::findings::evidence;
 use crate::analyze::findings::log::Log;
 use crate::model::{
-    Code, ContainerState, Finding, Node, Phase, Pod, Resource, Severity, Variant, Verb,
+    Change, Code, ContainerState, Event, Finding, Node, Phase, Pod, PodManagement, Resource,
+    Severity, Variant, Verb,
 };
 use crate::phrase;
 
@@ -54,7 +55,39 @@ pub(crate) fn find(context: &SetContext<'_>, engine: &str, findings: &mut Vec<Fi
             ),
             PodState::Missing | PodState::Unknown(_) => None,
         });
+        findings.extend(check_out_of_range(context, ordinal));
     }
+}
+
+/// Finds a pod that the controller does not delete, because it first waits for a lower ordinal.
+fn check_out_of_range(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>) -> Option<Finding> {
+    let set = context.workload;
+    if set.has_member(ordinal.name.as_str()) || ordinal.state == PodState::Terminating {
+        return None;
+    }
+    let is_ordered = set.pod_management == PodManagement::OrderedReady;
+    let mut desired = context.desired_ordinals();
+    let awaited =
+        desired.find(|one| one.state == PodState::Missing || (is_ordered && !one.is_ready()))?;
+    let mut events = context.index.events("StatefulSet", &set.meta);
+    let why = if awaited.pod.is_none() && events.any(Event::is_about_quota) {
+        format!("it holds the quota that {} needs", awaited.name)
+    } else {
+        format!("Kubernetes deletes it only once {} runs", awaited.name)
+    };
+    let predicate = "is out of range, but still exists";
+    let delete = context.change(Change::DeletePod(ordinal.name.clone()));
+    let finding = Finding::new(
+        Severity::Warning,
+        Code::PodOutOfRange,
+        &ordinal.name,
+        predicate,
+    );
+    Some(
+        finding
+            .why(why)
+            .option("if no other member needs it, delete it", delete),
+    )
 }
 
 fn is_young(context: &SetContext<'_>, pod: &Pod) -> bool {
@@ -109,7 +142,7 @@ fn check_pending<'a>(
     });
     let waits = |claim: &crate::model::Claim| {
         let mut events = context.index.events("PersistentVolumeClaim", &claim.meta);
-        events.any(crate::model::Event::is_waiting_for_pod)
+        events.any(Event::is_waiting_for_pod)
     };
     let reason = match unbound {
         Some(unbound_pvc) if !unbound_pvc.claim.is_some_and(waits) => {

@@ -179,6 +179,9 @@ impl Migration<'_> {
         if let Some(new) = &relocated.new {
             set_class(&mut claim, &new.class);
             claim["spec"]["resources"] = json!({"requests": {"storage": quantity(new.bytes)}});
+            if let Some(mode) = new.access_mode {
+                claim["spec"]["accessModes"] = json!([mode]);
+            }
         }
         if let Some(template) = template {
             follow_template(&mut claim, &template["spec"], self.relocation.empty);

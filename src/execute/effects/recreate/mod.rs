@@ -582,6 +582,9 @@ fn with_volume(set: &Value, volume: &VolumeChange) -> Value {
         if let Some(class) = &volume.class {
             set_class(template, class);
         }
+        if let Some(mode) = volume.access_mode {
+            template["spec"]["accessModes"] = json!([mode]);
+        }
     }
 
     if let Some(applied) = embedded_manifest(set["metadata"]["annotations"][LAST_APPLIED].as_str())

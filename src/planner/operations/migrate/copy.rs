@@ -6,12 +6,11 @@ use super::rebuild::{is_redundant, source_claims, starts_afresh};
 use super::{
     MemberVolume, MemberVolumes, Migrate, MoveSteps, START_TIMEOUT, Strategy, downtime_phase,
     evict, eviction_phase, health, may_stop, no_other_primary, reattach_notes, restart_notes,
-    stays_cordoned_note,
+    stays_cordoned_note, zone,
 };
-use crate::analyze::facts::Row;
 use crate::engine_api::FollowEmpty;
-use crate::model::{Node, NodeName, Objection, PodName, Rule, Taint};
-use crate::phrase::{Text, agree, bytes, kubectl, list, quantity, text};
+use crate::model::{Node, NodeName, Objection, Rule, Taint};
+use crate::phrase::{Text, bytes, kubectl, quantity, text};
 use crate::plan::{
     AppliedWhen, Check, Effect, MemberIs, NewVolume, ObjectRef, Outage, Pause, Phase,
     RelocatedClaim, Relocation, RelocationNode, Reversal, SetHas, Stage, Step, Timeout, Undo,
@@ -24,9 +23,8 @@ use crate::planner::parts::downtime::estimate::WhileDown;
 use crate::planner::parts::downtime::{Downtime, Start, Work};
 use crate::planner::parts::fixed_primary::check_other_primary;
 use crate::planner::parts::images::{self, Images};
-use crate::planner::parts::stop::may_stop_after;
 use crate::planner::parts::stop::outage_with;
-use crate::planner::parts::{clients, gitops, hold};
+use crate::planner::parts::{clients, gitops, hold, placement};
 
 /// Timeout of a stage that only sends API requests.
 pub(super) const API_STAGE_TIMEOUT: Timeout = Timeout::seconds(60);
@@ -75,11 +73,14 @@ pub(super) fn plan_copy(
     let requested = request.copy.max_downtime_seconds.map(Timeout::seconds);
     let limit = requested.or(default);
 
+    let mut notes = notes(situation, member, &relocation);
+    notes.extend(zone::note(member, target));
+    notes.extend(neighbour_note(situation, member, request, &target.name()));
     MoveSteps {
         to: Some(target.name()),
         summary,
         retained_notes: retained_notes(situation, &relocation),
-        notes: notes(situation, member, &relocation),
+        notes,
         confirmations: Vec::new(),
         max_downtime: limit,
         cordons: !relocation.is_in_place() && !member.is_pending(),
@@ -112,6 +113,7 @@ pub(super) fn objections(
         );
     }
     objections.extend(check_architectures(member.node, target));
+    objections.extend(zone::check_classes(situation, member, target));
     objections
 }
 
@@ -187,7 +189,7 @@ pub(super) fn build_relocation(
                 || member.is_pending()
                 || member.is_crashing(situation)),
         is_unpinned: member.is_unpinned(),
-        is_on_network: member.is_unpinned() && member.stays_on_network(),
+        is_on_network: member.is_unpinned() && member.stays_on_network(situation),
         may_have_diverged: empty
             && !request.follows_adoption
             && !is_redundant(situation, &member.row.pod),
@@ -225,6 +227,7 @@ pub(super) fn relocated_claim(
         bytes: change
             .and_then(|change| change.bytes.or(volume.claim.requested_bytes))
             .unwrap_or(bytes),
+        access_mode: change.and_then(|change| change.access_mode),
         is_retained: class.reclaim_policy == "Retain",
     });
     RelocatedClaim {
@@ -555,7 +558,14 @@ pub(super) fn retained_notes(situation: &Situation<'_>, relocation: &Relocation)
     };
     let copied = relocation.claims.iter().map(|relocated| {
         let new = relocated.new.as_ref().map_or_default(|new| {
-            format!(" to {} of StorageClass {}", quantity(new.bytes), new.class)
+            let mode = new
+                .access_mode
+                .map_or_default(|mode| format!(" with {mode}"));
+            format!(
+                " to {} of StorageClass {}{mode}",
+                quantity(new.bytes),
+                new.class
+            )
         });
         text!(
             "pvc/{} ({}) is copied{new}; its old volume pv/{} stays{place}, unused, until {} \
@@ -569,36 +579,17 @@ pub(super) fn retained_notes(situation: &Situation<'_>, relocation: &Relocation)
     copied.collect()
 }
 
-/// A note on the other members that run on the target node.
-pub(super) fn neighbour_notes(
+/// A note on the other members that run on the target node, if the member moves there.
+pub(super) fn neighbour_note(
     situation: &Situation<'_>,
     member: &MemberVolumes<'_>,
-    target: &str,
-) -> Vec<Text> {
-    let is_on_target = |row: &Row| row.node.as_ref().is_some_and(|node| node.0 == target);
-    let neighbours: Vec<PodName> = situation
-        .rows()
-        .filter(|row| !is_on_target(member.row) && is_on_target(row))
-        .map(|row| row.pod.clone())
-        .collect();
-    if neighbours.is_empty() {
-        return Vec::new();
+    request: &Migrate,
+    target: &NodeName,
+) -> Option<Text> {
+    if member.row.node.as_ref() == Some(target) {
+        return None;
     }
-
-    let shortages = may_stop_after(situation, &member.row.pod, &neighbours);
-    let consequence = if shortages.iter().any(|one| one.rule == Rule::Quorum) {
-        "loses the quorum"
-    } else if neighbours.len() == 1 {
-        "takes both down"
-    } else {
-        "takes them all down"
-    };
-    let note = text!(
-        "{} {} on {target} too: a failure of that node {consequence}",
-        list(&neighbours),
-        agree(neighbours.len(), "runs")
-    );
-    vec![note.essential()]
+    placement::note(&request.placement(situation), &member.row.pod, target)
 }
 
 fn notes(
@@ -615,11 +606,6 @@ fn notes(
         .into_iter()
         .chain(exclusive)
         .chain(temporary_replica_note(situation, member, relocation))
-        .chain(neighbour_notes(
-            situation,
-            member,
-            &relocation.target.node.name,
-        ))
         .chain(stays_cordoned_note(member))
         .chain(restart_notes(situation, member))
         .collect()

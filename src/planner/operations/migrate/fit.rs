@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::{MemberVolumes, target};
 use crate::analyze::facts::scheduling::{Conflict, conflicts};
-use crate::model::{Node, Objection, PodName, Rule, Volume};
+use crate::model::{Node, Objection, PodName, Rule, StorageClass, Volume};
 use crate::phrase::{Text, few, kubectl, text};
 use crate::planner::Situation;
 
@@ -84,7 +84,7 @@ pub(super) fn objections(
 pub(super) fn can_use_new_node(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> bool {
     let of_own = conflicts_with(situation, member, member.node);
     let can_return = of_own.iter().all(|one| *one == Conflict::Cordoned);
-    can_return && member.reattaches_all() && member.stays_on_network()
+    can_return && member.reattaches_all() && member.stays_on_network(situation)
 }
 
 /// An autoscaler adds a node only for a pending pod.
@@ -153,7 +153,36 @@ pub(super) fn rejection_reasons(
     node: &Node,
 ) -> Vec<String> {
     let found = conflicts_with(situation, member, node);
-    found.iter().map(ToString::to_string).collect()
+    let mut reasons: Vec<String> = found.iter().map(ToString::to_string).collect();
+    for class in &situation.snapshot.classes {
+        let mut copied = member.copied();
+        if copied.any(|own| own.class.as_ref() == Some(&class.meta.name)) {
+            reasons.extend(why_no_volume(situation, class, node));
+        }
+    }
+    reasons
+}
+
+/// Why a StorageClass cannot create a volume for a node.
+fn why_no_volume(situation: &Situation<'_>, class: &StorageClass, node: &Node) -> Option<String> {
+    let name = &class.meta.name;
+    if !class.allows(node) {
+        return Some(format!(
+            "outside the allowedTopologies of StorageClass {name}"
+        ));
+    }
+    // A provisioner that no node lists is no CSI driver.
+    let driver = &class.provisioner;
+    let with_driver: Vec<&String> = (situation.snapshot.csi_nodes.iter())
+        .filter(|one| {
+            one.drivers
+                .iter()
+                .any(|installed| installed.name == *driver)
+        })
+        .map(|one| &one.meta.name)
+        .collect();
+    let lacks_driver = !with_driver.is_empty() && !with_driver.contains(&&node.meta.name);
+    lacks_driver.then(|| format!("no CSI driver {driver} for StorageClass {name}"))
 }
 
 fn conflicts_with<'a>(

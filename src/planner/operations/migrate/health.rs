@@ -9,14 +9,10 @@ use crate::planner::parts::commits;
 use crate::planner::parts::downtime::Downtime;
 use crate::planner::parts::rejoined::has_rejoined;
 
-/// The checks that all members are ready, have caught up, and confirm commits again.
+/// The checks that the member has caught up, and that commits are confirmed again. Other members
+/// may be down, and the run cannot change that.
 pub(super) fn after_move(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Check> {
-    let mut checks = Vec::new();
-    // Others may be waiting for the same node.
-    if !member.is_pending() {
-        checks.push(Check::Set(SetHas::ReadyPods(situation.workload.replicas)));
-    }
-    checks.extend(rejoined_when(situation, member));
+    let mut checks = rejoined_when(situation, member);
     checks.extend(commits::check_after_restart(situation, &member.row.pod));
     // The replicas of a primary are ready before they have found its new pod.
     if situation.is_primary(&member.row.pod) && situation.topology.has_manual_roles() {

@@ -23,10 +23,12 @@ mod target;
 mod tests;
 mod unreachable;
 mod volumes;
+mod zone;
 
 use jiff::Timestamp;
 
-use crate::model::{ClaimPolicy, Node, NodeName, Overrides, PodName, Role, Rule};
+use crate::analyze::facts::placement::Placement;
+use crate::model::{ClaimPolicy, Node, NodeName, Overrides, Pod, PodName, Role, Rule};
 use crate::phrase::{Text, kubectl, text};
 pub use crate::plan::Strategy;
 use crate::plan::{
@@ -38,7 +40,8 @@ use crate::planner::parts::downtime::estimate::estimate;
 use crate::planner::parts::downtime::{self, Downtime, Work};
 use crate::planner::parts::draft::Draft;
 use crate::planner::parts::objections::node_off_unconfirmed;
-use crate::planner::parts::stop::outage_note;
+use crate::planner::parts::placement;
+use crate::planner::parts::stop::{Moment, outage_note};
 use crate::planner::{Refusal, START_TIMEOUT, Situation};
 pub(in crate::planner) use cleanup::check_node_stable;
 pub use cleanup::{Cleanup, cleanup, members_to_measure, members_with_leftovers};
@@ -75,6 +78,9 @@ pub struct Migrate {
     pub is_user_stopped_first: bool,
     /// Whether `adopt` has fenced the member, so that it has only data which the user replaces.
     pub follows_adoption: bool,
+    /// The members that earlier runs of the same command rebuild, with their nodes if those are
+    /// known. Such a plan is only shown.
+    pub rebuilt_first: Vec<(PodName, Option<NodeName>)>,
     /// How the volumes are copied.
     pub copy: CopyOptions,
 }
@@ -93,12 +99,38 @@ impl Default for Migrate {
             is_cordoned_first: false,
             is_user_stopped_first: false,
             follows_adoption: false,
+            rebuilt_first: Vec::new(),
             copy: CopyOptions::default(),
         }
     }
 }
 
 impl Migrate {
+    /// The placement of the database when the run begins.
+    fn placement<'s>(&self, situation: &'s Situation<'_>) -> Placement<'s> {
+        let mut found = placement::of(situation);
+        for (member, node) in &self.rebuilt_first {
+            if let Some(node) = node {
+                found.move_to(member, node);
+            }
+        }
+        found
+    }
+
+    /// The state in which a member stops.
+    fn moment(&self, situation: &Situation<'_>, member: &PodName) -> Moment {
+        let set = situation.set_of(member.as_str());
+        let names = set.ordinals().map(|ordinal| set.pod_name(ordinal));
+        let will_work = |lower: PodName| {
+            self.rebuilt_first.iter().any(|(one, _)| *one == lower)
+                || situation.pod(&lower).is_some_and(Pod::is_ready)
+        };
+        if !self.rebuilt_first.is_empty() && names.take_while(|one| one != member).all(will_work) {
+            return Moment::AfterLowerOrdinals;
+        }
+        Moment::of_stop(self.is_demoted_first)
+    }
+
     /// The change of the volume with this name in the pod.
     fn change_of(&self, volume: &str) -> Option<&VolumeChange> {
         self.volume.as_ref().filter(|change| change.covers(volume))
@@ -146,7 +178,7 @@ pub fn migrate(
 
     let to = target::choose(situation, &member, request.to.as_ref()).map_err(refused)?;
     let mut move_kind = MoveKind {
-        is_demoted_first: request.is_demoted_first,
+        moment: request.moment(situation, pod_name),
         is_crashing: member.is_crashing(situation),
         ..MoveKind::of(&member, is_rebuild)
     };
@@ -161,6 +193,11 @@ pub fn migrate(
     {
         objections.extend(copy::objections(situation, &member, target));
     }
+
+    objections.extend(objections::check_not_terminating(
+        situation, &member, move_kind,
+    ));
+    objections.extend(target::check_placement(situation, &member, to));
 
     let mut accepted = request.overrides.accept(objections).map_err(refused)?;
     let MoveSteps {
@@ -259,7 +296,7 @@ fn stopped(
         stopped.is_working &= !move_kind.node_off;
     } else {
         stopped.is_primary |= no_other_primary(situation, member).is_some();
-        stopped.is_primary &= !move_kind.is_demoted_first;
+        stopped.is_primary &= move_kind.moment != Moment::Demoted;
         // A server whose pod is not ready may still have data to save.
         stopped.is_working = !move_kind.node_off && !member.is_pending() && !move_kind.is_crashing;
     }

@@ -18,8 +18,8 @@ pub(super) struct MoveKind {
     pub(super) is_rebuild: bool,
     /// The node is down: no step waits for its kubelet.
     pub(super) node_off: bool,
-    /// See [`Migrate::is_demoted_first`](super::Migrate::is_demoted_first).
-    pub(super) is_demoted_first: bool,
+    /// The state in which the member stops.
+    pub(super) moment: Moment,
     /// No node can run it yet: the plan waits for one.
     pub(super) awaits_node: bool,
     /// The plan does not wait until it is ready.
@@ -31,7 +31,7 @@ impl MoveKind {
     pub(super) fn of(member: &MemberVolumes<'_>, is_rebuild: bool) -> Self {
         Self {
             is_rebuild,
-            is_demoted_first: false,
+            moment: Moment::Now,
             awaits_node: false,
             is_crashing: false,
             node_off: member.is_absent
@@ -128,6 +128,9 @@ pub(in crate::planner) fn recheck(
     if let Some((_, relocation)) = plan.stage(Stage::Swap) {
         member.apply(relocation);
     }
+    if let Some(objection) = member.check_scheduled() {
+        return vec![objection];
+    }
     if plan.stage(Stage::Swap).is_some() && !situation.pod(pod_name).is_some_and(Pod::is_held) {
         let reason = format!("another user has removed the finalizer from pod/{pod_name}");
         return vec![
@@ -194,6 +197,25 @@ fn check_tolerations(
             .permanent("the pods tolerate the taint of a cordoned node")
             .requirement("the cordon must keep the member off its old node"),
     )
+}
+
+/// Refuses a member whose pod the run could neither hold nor evict.
+pub(super) fn check_not_terminating(
+    situation: &Situation<'_>,
+    member: &MemberVolumes<'_>,
+    move_kind: MoveKind,
+) -> Option<Objection> {
+    if move_kind.node_off || !member.node.is_ready() || member.row.state != PodState::Terminating {
+        return None;
+    }
+    let objection = Rule::NotReady
+        .transient(format!("pod/{} is terminating", member.row.pod))
+        .requirement("the run must stop the member itself");
+    let status = situation.command("status", "");
+    Some(objection.fix(text!(
+        "wait for its next pod; if none comes, {} shows why",
+        status
+    )))
 }
 
 fn check_ready(member: &MemberVolumes<'_>) -> Option<Objection> {
@@ -282,13 +304,8 @@ fn check_safe_to_stop(
             .under(rule)
             .fix(switchover::hint(situation, member.row))
     };
-    may_stop(
-        situation,
-        member.row,
-        stop,
-        Moment::of_stop(move_kind.is_demoted_first),
-    )
-    .into_iter()
-    .map(with_hint)
-    .collect()
+    may_stop(situation, member.row, stop, move_kind.moment)
+        .into_iter()
+        .map(with_hint)
+        .collect()
 }

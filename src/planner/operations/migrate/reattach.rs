@@ -12,8 +12,8 @@ use crate::plan::{
 };
 use crate::planner::parts::downtime::estimate::WhileDown;
 use crate::planner::parts::downtime::{Downtime, Start, Work};
-use crate::planner::parts::hold;
 use crate::planner::parts::stop::outage_with;
+use crate::planner::parts::{hold, placement};
 use crate::planner::{START_SECONDS, START_TIMEOUT, Situation};
 
 /// Timeout for a driver to detach and attach volumes, in seconds.
@@ -129,6 +129,11 @@ pub(super) fn plan_reattach(
             duration(limit.duration().as_secs())
         ),
         None => fit::scheduler_note(&candidates, pod_name),
+    });
+    let present = placement::of(situation);
+    notes.extend(match candidates[..] {
+        [only] => placement::note(&present, pod_name, &only.name()),
+        _ => placement::scheduler_note(&present, pod_name, &candidates),
     });
     notes.extend(ignored_flags_note(request));
     notes.extend(stays_cordoned_note(member));

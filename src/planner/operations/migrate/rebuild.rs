@@ -3,8 +3,8 @@
 
 use super::claims::why_exclusive;
 use super::copy::{
-    API_STAGE_TIMEOUT, build_relocation, create_volumes, guard_sources, hold_steps,
-    neighbour_notes, relocate, stage_step, undo_by,
+    API_STAGE_TIMEOUT, build_relocation, create_volumes, guard_sources, hold_steps, neighbour_note,
+    relocate, stage_step, undo_by,
 };
 use super::{
     MemberVolume, MemberVolumes, Migrate, MoveSteps, downtime_phase, evict, eviction_notes,
@@ -313,8 +313,8 @@ pub(super) fn plan_rebuild(
     }
 
     let neighbours = to
-        .iter()
-        .flat_map(|node| neighbour_notes(situation, member, node.as_str()));
+        .as_ref()
+        .and_then(|node| neighbour_note(situation, member, request, node));
     let (summary, notes) = if is_afresh {
         (
             format!("{pod} is down: it starts EMPTY, and serves clients"),

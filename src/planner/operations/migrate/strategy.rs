@@ -37,10 +37,10 @@ pub(super) fn objections(
                 &[&member.row.pod, situation.namespace()],
             );
             let refuse = |member_volume: &MemberVolume<'_>| {
-                let reason = format!("{} is not pinned to a node", name(member_volume));
+                let reason = format!("{} can be attached to another node", name(member_volume));
                 Rule::Unsupported
                     .permanent(reason)
-                    .requirement("only volumes pinned to a node can be copied or rebuilt")
+                    .requirement("a volume is copied or rebuilt only if the new node cannot use it")
                     .fix(text!("reattach it instead: {}", migrate))
             };
             member.reattached().map(refuse).collect()

@@ -4,9 +4,10 @@ use super::{Destination, MemberVolumes, fit};
 use crate::model::{Node, NodeName, Objection, ObjectionKind, RELOCATION_TAINT, Rule};
 use crate::phrase::{agree, kubectl, list, text};
 use crate::planner::Situation;
+use crate::planner::parts::placement;
 
-/// Chooses the target: the node given with `--to`, or one with the fewest members, if possible
-/// without the primary. If nothing is copied, the scheduler chooses.
+/// Chooses the target: the node given with `--to`, or the best one for the placement of the
+/// database. If nothing is copied, the scheduler chooses.
 pub(super) fn choose<'a>(
     situation: &'a Situation<'a>,
     member: &MemberVolumes<'_>,
@@ -32,20 +33,9 @@ pub(super) fn choose<'a>(
     }
 
     let eligible = fit::candidates(situation, member).into_iter();
-    let has_primary = |node: &Node| {
-        situation
-            .topology
-            .primaries()
-            .any(|primary| situation.node_of(&primary.pod) == Some(&node.name()))
-    };
-    let emptiest = eligible.min_by_key(|node| {
-        (
-            members_on(situation, node),
-            has_primary(node),
-            node.meta.name.clone(),
-        )
-    });
-    emptiest
+    let present = placement::of(situation);
+    eligible
+        .min_by_key(|node| placement::rank(situation, &present, &member.row.pod, node))
         .map(Destination::Node)
         .ok_or_else(|| fit::rejected_nodes(situation, member))
 }
@@ -61,11 +51,18 @@ pub(super) fn find<'a>(situation: &Situation<'a>, name: &NodeName) -> Result<&'a
     })
 }
 
-pub(super) fn members_on(situation: &Situation<'_>, node: &Node) -> usize {
-    situation
-        .rows()
-        .filter(|row| row.node == Some(node.name()))
-        .count()
+/// Refuses a move after which the database would depend on one node. A member that is down has no
+/// node to lose.
+pub(super) fn check_placement(
+    situation: &Situation<'_>,
+    member: &MemberVolumes<'_>,
+    to: Destination<'_>,
+) -> Option<Objection> {
+    let nodes = match to {
+        Destination::Node(node) => vec![node],
+        Destination::SchedulerChoice(_) => fit::candidates(situation, member),
+    };
+    placement::check(&placement::of(situation), &member.row.pod, &nodes)
 }
 
 /// Reasons not to copy volumes to a node.
@@ -167,6 +164,7 @@ pub(super) fn source_not_ready(situation: &Situation<'_>, member: &MemberVolumes
     let name = &member.node.meta.name;
     let pinned: Vec<String> = member
         .copied()
+        .filter(|volume| volume.pinned_to.is_some())
         .map(|volume| volume.volume.meta.name.clone())
         .collect();
     let pinned_note = if pinned.is_empty() {

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use super::{Migrate, Strategy, fit, target};
+use super::{Migrate, Strategy, fit, zone};
 use crate::analyze::facts::Row;
 use crate::analyze::is_crashing;
 use crate::model::{
@@ -13,7 +13,7 @@ use crate::plan::{Check, ObjectRef, PodIs, Relocation};
 use crate::planner::Situation;
 use crate::planner::parts::crash_loop::is_server_down;
 use crate::planner::parts::fence::check_volume_exists;
-use crate::planner::parts::{access, helper};
+use crate::planner::parts::{access, helper, placement};
 
 /// The resources that every migration must be able to read.
 const REQUIRED_RESOURCES: [Resource; 5] = [
@@ -158,12 +158,16 @@ impl<'a> MemberVolumes<'a> {
             for volume in &mut member.volumes {
                 volume.is_replaced =
                     (is_rebuild && node.is_ready()) || (volume.is_replaced && !member.stays);
+            }
+            zone::replace_unreachable(situation, &mut member, request);
+            for volume in &mut member.volumes {
                 volume.apply_request(situation, request);
             }
             member
         };
         if !is_rebuild || (situation.node_of(name).is_some() && !is_absent) {
-            return Self::of(situation, name).map(adjusted);
+            let member = adjusted(Self::of(situation, name)?);
+            return member.check_scheduled().map_or(Ok(member), Err);
         }
 
         // The member has no node to leave, so it is planned as if it stayed on its target.
@@ -173,20 +177,12 @@ impl<'a> MemberVolumes<'a> {
             .iter()
             .filter(|node| request.to.as_ref().is_none_or(|to| *to == node.name()))
             .collect();
-        let has_primary = |node: &Node| {
-            situation
-                .topology
-                .primaries()
-                .any(|primary| situation.node_of(&primary.pod) == Some(&node.name()))
-        };
+        let present = request.placement(situation);
         let other_copy = helper::plan_fill(situation, name, is_absent).apart_from;
         let avoided = other_copy.and_then(|other| situation.node_of(&other).cloned());
-        nodes.sort_by_key(|node| {
-            (
-                avoided == Some(node.name()),
-                target::members_on(situation, node),
-                has_primary(node),
-            )
+        nodes.sort_by_cached_key(|node| {
+            let rank = placement::rank(situation, &present, name, node);
+            (avoided == Some(node.name()), rank)
         });
         for node in nodes {
             let member = adjusted(Self::on_node(situation, name, Some(&node.name()))?);
@@ -222,16 +218,24 @@ impl<'a> MemberVolumes<'a> {
     }
 
     /// Whether none of its volumes is on a node, and the new ones are of the same classes.
-    pub(super) fn stays_on_network(&self) -> bool {
+    pub(super) fn stays_on_network(&self, situation: &Situation<'_>) -> bool {
         let mut volumes = self.volumes.iter();
-        volumes.all(|own| own.volume.is_on_network() && own.class == own.claim.class)
+        volumes
+            .all(|own| situation.nodes.is_on_network(&own.volume) && own.class == own.claim.class)
     }
 
     /// Finds a member with its node. The volumes that are pinned to that node are replaced.
     pub(super) fn of(situation: &'a Situation<'a>, member: &PodName) -> Result<Self, Objection> {
         let of_volumes = situation.pinned_node_of(member);
+        let of_volumes =
+            of_volumes.or_else(|| zone::node_in_reach(situation, member).map(Node::name));
         let node = situation.node_of(member).or(of_volumes.as_ref());
         Self::on_node(situation, member, node)
+    }
+
+    /// Refuses a pending member of which nothing is copied: only the scheduler could move it.
+    pub(super) fn check_scheduled(&self) -> Option<Objection> {
+        (self.is_pending() && self.reattaches_all()).then(|| not_scheduled(&self.row.pod))
     }
 
     /// Whether its pod is not scheduled, as after `kubectl drain`. `node` is then that of its
@@ -277,11 +281,6 @@ impl<'a> MemberVolumes<'a> {
                 .iter()
                 .find(|found| found.meta.name == node.0)
         });
-        let not_running = |reason: String| {
-            Rule::NotReady
-                .transient(reason)
-                .requirement("a member needs a pod, and a node or a local volume")
-        };
         let Some(row) = row else {
             return Err(not_running(format!(
                 "{member} is not in the range of the StatefulSet"
@@ -291,7 +290,7 @@ impl<'a> MemberVolumes<'a> {
             return Err(not_running(format!("{member} has no pod")));
         };
         let Some(node) = current_node else {
-            return Err(not_running(format!("{member} is not scheduled on a node")));
+            return Err(not_scheduled(member));
         };
 
         let volumes = MemberVolume::all(situation, member)?;
@@ -365,6 +364,15 @@ impl<'a> MemberVolumes<'a> {
             },
         )
     }
+}
+
+fn not_running(reason: String) -> Objection {
+    let objection = Rule::NotReady.transient(reason);
+    objection.requirement("a member needs a pod, and a node that can read its volumes")
+}
+
+fn not_scheduled(member: &PodName) -> Objection {
+    not_running(format!("{member} is not scheduled on a node"))
 }
 
 fn has_class(snapshot: &Snapshot, name: Option<&String>) -> bool {

@@ -91,7 +91,7 @@ pub fn candidates(situation: &Situation<'_>, request: &Promote) -> Result<Vec<Ca
             objections,
         });
     }
-    found.sort_by_key(|one| order(situation, one, None, rank(&one.row)));
+    found.sort_by_key(|one| order(situation, request, one, None, rank(&one.row)));
     Ok(found)
 }
 
@@ -116,7 +116,13 @@ pub(in crate::planner) fn successors(
     }
     found.sort_by_key(|one| {
         let (is_asynchronous, _lag, ordinal) = rank(&one.row);
-        let order = order(situation, one, closing, (is_asynchronous, 0, ordinal));
+        let order = order(
+            situation,
+            switchover,
+            one,
+            closing,
+            (is_asynchronous, 0, ordinal),
+        );
         // Members of several StatefulSets can have the same ordinal.
         (order, one.row.pod.clone())
     });
@@ -126,13 +132,31 @@ pub(in crate::planner) fn successors(
 /// The order of the candidates of every command, the best first.
 fn order(
     situation: &Situation<'_>,
+    request: &Promote,
     candidate: &Candidate,
     closing: Option<&NodeName>,
-    rank: (bool, u64, u32),
+    (is_asynchronous, lag, ordinal): (bool, u64, u32),
 ) -> impl Ord + use<> {
     let is_closed_out = closing.is_some() && candidate.row.node.as_ref() == closing;
     let is_full = full_volume::is_full(situation, &candidate.row.pod);
-    (!candidate.is_eligible(), is_closed_out, is_full, rank)
+    // A switchover waits until its candidate has caught up, so the lag does not make it less safe.
+    let stays_on_node = request.failover.is_none() && shares_node(situation, &candidate.row);
+    (
+        !candidate.is_eligible(),
+        is_closed_out,
+        is_full,
+        (is_asynchronous, stays_on_node, lag, ordinal),
+    )
+}
+
+/// Whether a candidate is on the node of the primary or leader that it would replace.
+fn shares_node(situation: &Situation<'_>, candidate: &Row) -> bool {
+    let topology = &situation.topology;
+    let of_shard = situation.shard_primary_of(&candidate.pod);
+    let mut leaders = topology.primaries().chain(topology.leaders());
+    let leader = of_shard.as_ref().or(leaders.next().map(|one| &one.pod));
+    let node = leader.and_then(|leader| situation.node_of(leader));
+    node.is_some() && node == candidate.node.as_ref()
 }
 
 fn objections(situation: &Situation<'_>, to: &PodName, request: &Promote) -> Vec<Objection> {

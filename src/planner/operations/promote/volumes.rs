@@ -184,7 +184,7 @@ impl<'a> VolumeExchange<'a> {
 
     /// Notes on what is different after the exchange.
     pub(super) fn lasting_notes(&self, situation: &Situation<'_>) -> Vec<Text> {
-        let mut notes = Vec::new();
+        let mut notes = vec![self.node_note(situation)];
         for pair in &self.pairs {
             notes.extend(capacity::note(situation, &self.primary, pair));
             if pair.would_lose_retain() {
@@ -209,6 +209,17 @@ impl<'a> VolumeExchange<'a> {
             );
         }
         notes
+    }
+
+    fn node_note(&self, situation: &Situation<'_>) -> Text {
+        let primary = &self.primary;
+        let present = situation.node_of(primary);
+        let note = match situation.pinned_node_of(&self.candidate) {
+            Some(node) if present == Some(&node) => text!("{primary} will run on {node} again"),
+            Some(node) => text!("{primary} will run on {node}"),
+            None => text!("the scheduler chooses the next node of {primary}"),
+        };
+        note.essential()
     }
 
     /// Why no node could run a member with one side of the volumes.

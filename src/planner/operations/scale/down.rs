@@ -2,22 +2,21 @@
 
 use jiff::Timestamp;
 
-use super::directories;
 use super::objections::{self, check_data_kept, check_retention_policy, scale_down_objections};
+use super::steps::{removal_phases, unstarted_phases};
+use super::unstarted::{self, has_never_run};
+use super::{directories, named};
 use crate::analyze::facts::{PodState, Row, RowClaim};
 use crate::engine_api::{Removal, RemovalRequest};
-use crate::model::{Known, NodeName, Objection, Overrides, PodName, Role, Rule, Separation};
+use crate::model::{NodeName, Objection, Overrides, PodName, Rule, Separation};
 use crate::phrase::{Text, bytes, count, kubectl, text};
 use crate::plan::{
-    AppliedWhen, Check, ClaimIs, Effect, Goal, ObjectRef, Phase, Plan, PodIs, RunId, SafeTo,
-    SetHas, Step, Summary, Timeout, Undo, UndoRules, When,
+    AppliedWhen, Check, ClaimIs, Effect, Goal, ObjectRef, Plan, RunId, Step, Summary, Timeout,
+    Undo, When,
 };
 use crate::planner::parts::consumers::{self, NextLog};
-use crate::planner::parts::{clients, downtime, gitops, last_save, tables};
+use crate::planner::parts::{clients, gitops, tables};
 use crate::planner::{Refusal, Situation};
-
-/// Time on top of the grace period of a pod: detaching volumes, and delays of the control plane.
-const SLACK_SECONDS: u64 = 300;
 
 /// Timeout for deleting a PVC, which is protected until no pod uses it.
 const DELETE_CLAIM_TIMEOUT: Timeout = Timeout::seconds(120);
@@ -63,23 +62,20 @@ pub fn scale_down(
             Refusal::new(operation, objections)
         })?;
     let mut phases = Vec::new();
-    let mut notes = Vec::new();
+    let removed = named::describe(&named::removed_members(set, request.to));
+    let mut notes = vec![text!("removes {removed}").essential()];
     let mut needs_scale_up = false;
     let mut all_drained = true;
-    for (row, to) in situation
-        .removed(request.to)
-        .zip((request.to..set.replicas).rev())
-    {
-        // If the whole database stops, its members keep their slots and votes, so that they can
-        // start together again.
-        let stops_all = situation.remaining(request.to).next().is_none();
-        let removal = removal(
-            situation,
-            &row.pod,
-            if stops_all { 0 } else { to },
-            request.to,
-            request.throttle,
-        );
+    let groups = groups(situation, request.to);
+    for group in &groups {
+        let (row, to) = match group {
+            Group::Member { row, to } => (*row, *to),
+            Group::Unstarted { rows, from, to } => {
+                phases.extend(unstarted_phases(situation, request, rows, *from, *to));
+                continue;
+            }
+        };
+        let removal = removal_in_plan(situation, request, &row.pod, to);
         all_drained &= removal.drains_data;
         needs_scale_up |= removal.stale_volume_reason.is_some()
             || removal.rejoin_risk.is_some()
@@ -126,7 +122,8 @@ pub fn scale_down(
         ));
     }
 
-    if request.to == 2 {
+    let have_never_run = matches!(groups[..], [Group::Unstarted { .. }]);
+    if request.to == 2 && !have_never_run {
         notes.extend(situation.engine.addition.note.map(Text::from));
     }
     notes.extend(gitops::revert_notes(situation, request.to));
@@ -146,6 +143,7 @@ pub fn scale_down(
         request.delete_pvcs,
         all_drained,
     ) {
+        _ if have_never_run => "no data is lost, because the removed members have never run",
         _ if is_shared && situation.removed(request.to).any(is_running) => {
             "the servers overwrite each other's files: writes are LOST unless you have a dump of \
              each"
@@ -168,10 +166,84 @@ pub fn scale_down(
     .with_step_timeout(request.step_timeout))
 }
 
+/// The members that one step of the plan removes.
+enum Group<'r> {
+    Member {
+        row: &'r Row,
+        /// The replicas afterwards.
+        to: u32,
+    },
+    /// Consecutive members that have never run.
+    Unstarted {
+        rows: Vec<&'r Row>,
+        from: u32,
+        to: u32,
+    },
+}
+
+/// The removals down to `replicas`, in their order.
+fn groups<'r>(situation: &'r Situation<'_>, replicas: u32) -> Vec<Group<'r>> {
+    let mut groups = Vec::new();
+    let sizes = (replicas..situation.replicas()).rev();
+    for (row, size) in situation.removed(replicas).zip(sizes) {
+        if !has_never_run(situation, row) {
+            groups.push(Group::Member { row, to: size });
+        } else if let Some(Group::Unstarted { rows, to, .. }) = groups.last_mut() {
+            rows.push(row);
+            *to = size;
+        } else {
+            groups.push(Group::Unstarted {
+                rows: vec![row],
+                from: size + 1,
+                to: size,
+            });
+        }
+    }
+    groups
+}
+
+/// The engine's part of the step that leaves `replicas`.
+fn removal_in_plan(
+    situation: &Situation<'_>,
+    request: &ScaleDown,
+    pod: &PodName,
+    replicas: u32,
+) -> Removal {
+    // If the whole database stops, its members keep their slots and votes, so that they can start
+    // together again.
+    let stops_all = situation.remaining(request.to).next().is_none();
+    let replicas = if stops_all { 0 } else { replicas };
+    removal(situation, pod, replicas, request.to, request.throttle)
+}
+
 fn objections(situation: &Situation<'_>, request: &ScaleDown) -> Vec<Objection> {
+    let mut members = Vec::new();
+    for group in groups(situation, request.to) {
+        if let Group::Member { row, to } = group {
+            members.push((row, to));
+        }
+    }
+    let mut found = if members.is_empty() {
+        unstarted::objections(situation, &[])
+    } else {
+        check_members(situation, request, &members)
+    };
+    if request.to == 0 && !request.to_zero {
+        let objection = Rule::ToZero.permanent("no replica would remain");
+        found.push(objection.fix("pass --to-zero"));
+    }
+    found
+}
+
+/// The reasons against removing members that have run, each with the replicas after its step.
+fn check_members(
+    situation: &Situation<'_>,
+    request: &ScaleDown,
+    members: &[(&Row, u32)],
+) -> Vec<Objection> {
     let mut found = scale_down_objections(situation, request.to);
     if request.delete_pvcs {
-        for row in situation.removed(request.to) {
+        for (row, _) in members {
             if situation.topology.has_independent_servers() {
                 let reason = format!("no other server has the data of {}", row.pod);
                 found.push(Rule::Diverged.permanent(reason).about(row.pod.clone()));
@@ -188,28 +260,29 @@ fn objections(situation: &Situation<'_>, request: &ScaleDown) -> Vec<Objection> 
     } else {
         found.extend(check_data_kept(situation, request.to));
     }
-    if request.to == 0 && !request.to_zero {
-        found.push(
-            Rule::ToZero
-                .permanent("no replica would remain")
-                .fix("pass --to-zero"),
-        );
-    }
 
-    for row in situation.removed(request.to) {
-        let removal = removal(
-            situation,
-            &row.pod,
-            request.to,
-            request.to,
-            request.throttle,
-        );
+    for (row, _) in members {
         if situation.remaining(request.to).next().is_some() {
             found.extend(consumers::check_position_kept(situation, &row.pod));
         }
-        for objection in removal.objections {
+        for objection in removal_in_plan(situation, request, &row.pod, request.to).objections {
             if !found.contains(&objection) {
                 found.push(objection);
+            }
+        }
+    }
+
+    // Each step is checked again when it runs, while the members of later steps still count.
+    for (row, to) in members {
+        for objection in removal_in_plan(situation, request, &row.pod, *to).objections {
+            let is_known =
+                |known: &Objection| known.rule == objection.rule && known.about == objection.about;
+            if !found.iter().any(is_known) {
+                let reason = format!("after the removal of {}, {}", row.pod, objection.reason);
+                found.push(Objection {
+                    reason,
+                    ..objection
+                });
             }
         }
     }
@@ -280,119 +353,6 @@ fn separate_removal(pod: &PodName, separation: &Separation) -> Removal {
     }
 }
 
-/// The removal of one ordinal: the engine's preparation, the scale-down, the engine's cleanup, the
-/// PVCs.
-fn removal_phases(
-    situation: &Situation<'_>,
-    request: &ScaleDown,
-    row: &Row,
-    removal: Removal,
-    to: u32,
-) -> [Phase; 4] {
-    let is_data_kept = !request.delete_pvcs && !removal.drains_data && !row.claims.is_empty();
-    let last_save = if is_data_kept {
-        downtime::last_save(situation, &row.pod)
-    } else {
-        None
-    };
-    let Removal {
-        mut before,
-        still_empty,
-        removed_when,
-        rejoined_when,
-        rejoin_risk,
-        after,
-        stale_volume_reason,
-        ..
-    } = removal;
-    let pod = situation.pod(&row.pod).map(|pod| ObjectRef::of(&pod.meta));
-
-    let is_no_replica = (to == 0 || row.role == Known::Value(Role::Detached))
-        && situation.remaining(to).next().is_some();
-    let undo = match stale_volume_reason.or(rejoin_risk) {
-        Some(why) => Undo::Impossible { why: why.into() },
-        None if check_retention_policy(situation).is_some() => Undo::impossible(text!(
-            "Kubernetes deletes the PVCs of {} (whenScaled: Delete)",
-            row.pod
-        )),
-        None if is_no_replica && situation.topology.has_manual_roles() => Undo::impossible(text!(
-            "its template may start {} as a second primary",
-            row.pod
-        )),
-        None if row.role.value().is_none()
-            && situation.topology.has_manual_roles()
-            && request.overrides.allows(Rule::RoleUnconfirmed) =>
-        {
-            Undo::impossible(text!(
-                "the role of {} is unknown: it may start as a second primary",
-                row.pod
-            ))
-        }
-        None => undo_by_scaling_up(to, rejoined_when),
-    };
-
-    // During an interruption of the run, the member may have come back with new data.
-    let still_removed = removed_when
-        .iter()
-        .chain(after.iter().flat_map(|step| &step.ensures))
-        .cloned();
-    let gone = pod.clone().map(|pod| Check::Pod(pod, PodIs::Deleted));
-    let kept = remaining_claims_kept(situation, request.to);
-    let safe: Vec<Check> = [Check::Set(SetHas::Replicas(to)), kept.clone()]
-        .into_iter()
-        .chain(gone)
-        .chain(still_removed)
-        .collect();
-    let mut scale = scale_step(situation, row, pod, removed_when, undo, to);
-    scale
-        .requires
-        .extend(still_empty.map(|empty| Check::StillEmpty(Box::new(empty))));
-    if request.delete_pvcs {
-        scale.requires.push(kept);
-    }
-    if let Some(last) = &last_save {
-        // The checks of the removal must not fail only after the writes have stopped.
-        let description = format!("check that {} is safe to remove", row.pod);
-        before.push(Step {
-            when: When::UnlessApplied,
-            requires: scale.requires.clone(),
-            applied_when: scale.applied_when.clone(),
-            ..Step::wait(description, Vec::new(), scale.timeout)
-        });
-        before.push(last_save::save_before(situation, last, &mut scale));
-    }
-
-    let claims = if request.delete_pvcs {
-        own_claims(situation, row)
-    } else {
-        Vec::new()
-    };
-    let deletions = claims
-        .into_iter()
-        .filter_map(|claim| delete_claim_step(situation, claim, safe.clone()));
-
-    // A member without usable PVCs could only return as a new one, which may start a second primary
-    // or cluster. So an undo does not revert the preparation of its removal.
-    let barrier = Some(
-        "members without usable PVCs stay removed: `scale-up` adds them as new ones".to_owned(),
-    );
-    let for_good = Phase {
-        undo: UndoRules {
-            barrier,
-            ..UndoRules::default()
-        },
-        ..Phase::default()
-    };
-    let with_member = [Check::Set(SetHas::Replicas(to + 1))];
-    let without_member = [Check::Set(SetHas::Replicas(to))];
-    [
-        Phase::of(before).relying_on(with_member.clone()),
-        for_good.with([scale]).relying_on(with_member),
-        Phase::of(after).relying_on(without_member.clone()),
-        for_good.with(deletions).relying_on(without_member),
-    ]
-}
-
 /// The check that the first `replicas` ordinals still have their PVCs.
 pub(in crate::planner) fn remaining_claims_kept(situation: &Situation<'_>, replicas: u32) -> Check {
     let remaining = situation
@@ -409,7 +369,7 @@ pub(in crate::planner) fn remaining_claims_kept(situation: &Situation<'_>, repli
 
 /// The PVCs from the templates. Any other PVC that the pod mounts is shared, or belongs to
 /// something else.
-fn own_claims<'r>(situation: &Situation<'_>, row: &'r Row) -> Vec<&'r RowClaim> {
+pub(super) fn own_claims<'r>(situation: &Situation<'_>, row: &'r Row) -> Vec<&'r RowClaim> {
     let templates = &situation.workload.claim_templates;
     let is_own = |claim: &&RowClaim| {
         templates
@@ -417,53 +377,6 @@ fn own_claims<'r>(situation: &Situation<'_>, row: &'r Row) -> Vec<&'r RowClaim> 
             .any(|template| claim.name.0 == format!("{}-{}", template.name, row.pod))
     };
     row.claims.iter().filter(is_own).collect()
-}
-
-/// Scales up by one again, and waits for the member to rejoin.
-fn undo_by_scaling_up(to: u32, rejoined_when: Vec<Check>) -> Undo {
-    let from = to + 1;
-    let ready = [
-        Check::Set(SetHas::MinReplicas(from)),
-        Check::Set(SetHas::ReadyPods(from)),
-    ];
-    Undo::by(
-        Effect::SetReplicas { from: to, to: from },
-        AppliedWhen::Observed(Check::Set(SetHas::MinReplicas(from))),
-        ready.into_iter().chain(rejoined_when).collect(),
-    )
-}
-
-fn scale_step(
-    situation: &Situation<'_>,
-    row: &Row,
-    pod: Option<ObjectRef>,
-    removed_when: Vec<Check>,
-    undo: Undo,
-    to: u32,
-) -> Step {
-    let from = to + 1;
-    let grace = u64::from(situation.workload.grace_seconds());
-    let mut ensures = vec![Check::Set(SetHas::Replicas(to))];
-    if let Some(pod) = pod {
-        ensures.push(Check::Pod(pod, PodIs::Deleted));
-    }
-    if to > 0 {
-        ensures.push(Check::Set(SetHas::ReadyPods(to)));
-    }
-
-    ensures.extend(removed_when);
-    Step {
-        when: When::Always,
-        requires: vec![
-            Check::Set(SetHas::Replicas(from)),
-            Check::Safe(SafeTo::Remove(row.pod.clone())),
-        ],
-        effect: Effect::SetReplicas { from, to },
-        applied_when: AppliedWhen::Observed(Check::Set(SetHas::Replicas(to))),
-        ensures,
-        undo,
-        timeout: Timeout::seconds(grace + SLACK_SECONDS),
-    }
 }
 
 pub(in crate::planner) fn delete_claim_step(

@@ -67,7 +67,8 @@ impl<'s> Orphans<'s> {
                 self.check_unused().or_else(|| self.check_dispensable()),
             );
         }
-        if self.claims.is_empty() {
+        // A failed scale-up leaves PVCs without a volume.
+        if self.claims.iter().all(|one| one.claim.is_unbound()) {
             return with(Fate::Absent, None);
         }
         if let Some(in_use) = self.check_unused() {

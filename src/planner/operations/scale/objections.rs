@@ -3,12 +3,13 @@
 
 use itertools::Itertools;
 
+use super::unstarted::has_never_run;
 use crate::analyze::facts::{PodState, Row, RowClaim};
 use crate::analyze::{find_diverged, is_for_primary};
 use crate::engine_api::Removal;
 use crate::model::{
-    ClaimName, ClaimPolicy, Code, Command, Finding, Known, Member, Needs, Objection, ObjectionKind,
-    Overrides, Part, Pdb, PodName, Request, Resource, Role, Rule, Severity,
+    Change, ClaimName, ClaimPolicy, Code, Command, Finding, Known, Member, Needs, Objection,
+    ObjectionKind, Overrides, Part, Pdb, PodName, Request, Resource, Role, Rule, Severity,
 };
 use crate::phrase::{Text, bytes, count, kubectl, text};
 use crate::planner::Situation;
@@ -161,7 +162,7 @@ impl Members<'_, '_> {
         let removed = self
             .situation
             .removed(self.replicas)
-            .filter(unknown)
+            .filter(|row| unknown(row) && !has_never_run(self.situation, row))
             .map(|row| {
                 Rule::RoleUnconfirmed
                     .unknown(format!("role of {} unknown ({})", row.pod, why(row)))
@@ -454,6 +455,15 @@ pub(in crate::planner) fn scale_down_objections(
     situation: &Situation<'_>,
     replicas: u32,
 ) -> Vec<Objection> {
+    let mut found = check_controllers(situation);
+    found.extend(check_pods(situation, replicas));
+    found.extend(check_roles(situation, replicas));
+    found.extend(check_pdbs(situation, replicas));
+    found
+}
+
+/// The reasons against any change of `spec.replicas`.
+pub(super) fn check_controllers(situation: &Situation<'_>) -> Vec<Objection> {
     let mut found = Vec::new();
     found.extend(check_not_deleting(situation));
     found.extend(check_required_reads(situation));
@@ -463,9 +473,6 @@ pub(in crate::planner) fn scale_down_objections(
         "an autoscaler would scale the StatefulSet again",
     ));
     found.extend(check_rollout(situation));
-    found.extend(check_pods(situation, replicas));
-    found.extend(check_roles(situation, replicas));
-    found.extend(check_pdbs(situation, replicas));
     found
 }
 
@@ -556,45 +563,64 @@ fn check_pods(situation: &Situation<'_>, replicas: u32) -> Vec<Objection> {
         };
         Some(Rule::NotReady.transient(format!("{} is not ready: {why}", row.pod)))
     });
-    let others = situation.rows().filter(|row| {
-        !situation
-            .remaining(replicas)
-            .any(|remaining| remaining == *row)
-    });
-    let being_removed = others.filter_map(|row| {
-        let reason = if row.state == PodState::Terminating {
-            format!("{} is terminating", row.pod)
-        } else if row.wanted {
-            return None;
-        } else {
-            format!(
-                "{} still exists, although its ordinal is out of range",
-                row.pod
-            )
-        };
-        let objection = Rule::MembersChanging
-            .transient(reason)
-            .requirement("members are removed one at a time");
-        if situation.has_fenced_pod(&row.pod) {
-            return Some(objection.fix(text!(
-                "it is fenced, and must rejoin first: {} shows how",
-                situation.command("status", "")
-            )));
-        }
-        Some(
-            match situation
-                .node_of(&row.pod)
-                .filter(|node| row.state == PodState::Terminating && situation.is_silent(node))
-            {
-                Some(node) => objection.fix(text!(
-                    "only if node/{node} is off, remove the pod: {}",
-                    situation.force_deletion(&row.pod).line()
-                )),
-                None => objection,
-            },
-        )
-    });
-    not_ready.chain(being_removed).collect()
+    let mut found: Vec<Objection> = not_ready.collect();
+    let removed = situation.removed(replicas);
+    found.extend(removed.filter_map(|row| check_can_stop(situation, row)));
+    found.extend(check_out_of_range(situation));
+    found
+}
+
+/// Refuses while a pod exists whose ordinal is out of range, unless it has never run.
+pub(super) fn check_out_of_range(situation: &Situation<'_>) -> Vec<Objection> {
+    let surplus = situation.rows().filter(|row| !row.wanted);
+    let objection = |row: &Row| {
+        let pod = &row.pod;
+        check_can_stop(situation, row).unwrap_or_else(|| {
+            let reason = format!("{pod} still exists, although its ordinal is out of range");
+            let delete = Command::change(situation.namespace(), Change::DeletePod(pod.clone()));
+            one_at_a_time(reason).fix(text!(
+                "if Kubernetes does not delete it, and no other member needs it, run {}",
+                delete.line()
+            ))
+        })
+    };
+    surplus
+        .filter(|row| !has_never_run(situation, row))
+        .map(objection)
+        .collect()
+}
+
+fn one_at_a_time(reason: String) -> Objection {
+    let objection = Rule::MembersChanging.transient(reason);
+    objection.requirement("members are removed one at a time")
+}
+
+/// Refuses a pod that is terminating already, or whose deletion no kubelet would confirm.
+fn check_can_stop(situation: &Situation<'_>, row: &Row) -> Option<Objection> {
+    let pod = &row.pod;
+    let silent = situation
+        .node_of(pod)
+        .filter(|node| situation.is_silent(node));
+    let objection = match silent {
+        _ if row.state == PodState::Terminating => one_at_a_time(format!("{pod} is terminating")),
+        Some(node) => Rule::Node
+            .transient(format!("{pod} is on node/{node}, which is NotReady"))
+            .requirement("only its kubelet can confirm that a pod has stopped"),
+        None => return None,
+    };
+    if situation.has_fenced_pod(pod) {
+        return Some(objection.fix(text!(
+            "it is fenced, and must rejoin first: {} shows how",
+            situation.command("status", "")
+        )));
+    }
+    Some(match silent {
+        Some(node) => objection.fix(text!(
+            "only if node/{node} is off, remove the pod: {}",
+            situation.force_deletion(pod).line()
+        )),
+        None => objection,
+    })
 }
 
 /// PDBs that require more healthy pods than would remain.

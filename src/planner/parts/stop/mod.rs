@@ -42,6 +42,17 @@ pub(crate) fn may_stop(
     };
     let mut found = objections::all(&case);
     found.retain(|objection| case.applies(objection));
+    if moment == Moment::Successor {
+        let own = format!("{}: ", row.pod);
+        for objection in &mut found {
+            let why = objection.reason.strip_prefix(&own);
+            objection.reason = format!(
+                "after a switchover to {}, the former primary would stop as a replica, and then {}",
+                row.pod,
+                why.unwrap_or(&objection.reason)
+            );
+        }
+    }
     found
 }
 
@@ -69,7 +80,8 @@ pub(crate) fn may_stop_after(
         .into_iter()
         .map(|objection| {
             if objection.rule == Rule::LastCopy && role == Some(&Role::Replica) {
-                objection.under(Rule::LastReplica)
+                let broken = Rule::LastReplica;
+                objection.under(broken).requirement(broken.text())
             } else {
                 objection
             }

@@ -43,6 +43,8 @@ pub(crate) enum Moment {
     /// It is the successor of a primary that stops later. That primary then is a replica in its
     /// place, and is needed as much as the successor is now.
     Successor,
+    /// After earlier runs of the same command have rebuilt the lower ordinals that are down.
+    AfterLowerOrdinals,
 }
 
 /// What a rule is about.
@@ -147,7 +149,7 @@ fn table(rule: Rule) -> Entry {
                 RebuildWhileDown,
                 Exchange,
             ];
-            entry(Other, STOPS)
+            entry(Other, STOPS).except(|case, _| case.moment == Moment::AfterLowerOrdinals)
         }
 
         Rule::LastCopy => entry(Copies, RUNNING)
@@ -194,6 +196,7 @@ fn table(rule: Rule) -> Entry {
         | Rule::Condition
         | Rule::Unsupported
         | Rule::Unverified
+        | Rule::OtherPod
         | Rule::ToZero
         | Rule::ExpectedPrimary
         | Rule::Owner
@@ -270,6 +273,7 @@ fn table(rule: Rule) -> Entry {
         | Rule::Resize
         | Rule::Fit
         | Rule::Target
+        | Rule::Together
         | Rule::OtherNode
         | Rule::InUse
         | Rule::OtherNamespace

@@ -1,11 +1,12 @@
 //! The safety checks of each command, evaluated again right before its step.
 
 use crate::model::{Objection, PodName, Rule, Verdict};
+use crate::phrase::few;
 use crate::plan::{Check, Effect, Goal, ObjectRef, Plan, RequiredReads, SafeTo};
 use crate::planner::Situation;
 use crate::planner::operations::promote::{self, loss};
 use crate::planner::operations::scale::objections::{check_data_kept, scale_down_objections};
-use crate::planner::operations::scale::{down, up};
+use crate::planner::operations::scale::{down, unstarted, up};
 use crate::planner::operations::{drain, migrate, restart};
 use crate::planner::parts::objections::check_other_copies;
 use crate::planner::parts::stop;
@@ -13,6 +14,7 @@ use crate::planner::parts::stop;
 pub(super) fn describe(to: &SafeTo) -> String {
     match to {
         SafeTo::Remove(pod) => format!("{pod} is safe to remove"),
+        SafeTo::RemoveUnstarted(pods) => format!("no server has run in {}", few(pods)),
         SafeTo::Add { pod, .. } => format!("{pod} is safe to add"),
         SafeTo::Promote(pod) | SafeTo::ContinuePromotion(pod) => {
             format!("{pod} is safe to promote")
@@ -39,7 +41,7 @@ pub(super) fn reads(to: &SafeTo) -> RequiredReads {
             usage: true,
             ..everything
         },
-        SafeTo::Promote(_) | SafeTo::Stop { .. } => everything,
+        SafeTo::RemoveUnstarted(_) | SafeTo::Promote(_) | SafeTo::Stop { .. } => everything,
         SafeTo::ContinuePromotion(_) | SafeTo::Lose { .. } => RequiredReads {
             data_loss: true,
             ..everything
@@ -58,6 +60,9 @@ pub(super) fn reads(to: &SafeTo) -> RequiredReads {
 pub(super) fn judge(situation: &Situation<'_>, plan: &Plan, to: &SafeTo) -> Verdict {
     let objections = match to {
         SafeTo::Remove(pod) => return is_safe_to_remove(situation, pod, plan),
+        SafeTo::RemoveUnstarted(pods) => {
+            (plan.overrides()).remaining(unstarted::objections(situation, pods))
+        }
         SafeTo::Lose { pod, transactions } => {
             return loss::is_loss_at_most(situation, plan, pod, *transactions);
         }
@@ -137,12 +142,13 @@ fn is_safe_to_remove(situation: &Situation<'_>, pod: &PodName, plan: &Plan) -> V
     } else {
         set.replicas.saturating_sub(1)
     };
-    let mut objections = scale_down_objections(situation, replicas);
     let last_replicas = if let Goal::ScaleDown { to, .. } = plan.goal {
         to
     } else {
         replicas
     };
+    // Members that the plan removes later need not work.
+    let mut objections = scale_down_objections(situation, last_replicas);
     let removal = down::removal(situation, pod, replicas, last_replicas, None);
     if removal.still_empty.is_some() && !expects_member(plan, pod) {
         return Verdict::broken(format!(
@@ -155,7 +161,7 @@ fn is_safe_to_remove(situation: &Situation<'_>, pod: &PodName, plan: &Plan) -> V
         .steps()
         .any(|step| matches!(step.effect, Effect::DeleteClaim { .. }))
     {
-        objections.extend(check_data_kept(situation, replicas));
+        objections.extend(check_data_kept(situation, last_replicas));
     }
     Verdict::from_iter(plan.overrides().remaining(objections))
 }

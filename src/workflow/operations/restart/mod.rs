@@ -66,7 +66,7 @@ pub(crate) async fn rollout(
     extent: Extent,
     revision: Option<&str>,
 ) -> Result<(), Failure> {
-    let target = runner.find(name, Wanted::Database).await?;
+    let target = runner.find_whole(name).await?;
     let kind = if extent == Extent::All {
         RestartKind::Rollout
     } else {
@@ -100,6 +100,32 @@ pub(super) async fn change_storage(
         })
     };
     Box::pin(start(runner, target, kind, select)).await
+}
+
+/// Fails if [`change_storage`] would be refused now, and shows nothing otherwise.
+pub(super) async fn check_storage(
+    runner: Runner<'_>,
+    target: &Target,
+    kind: RestartKind,
+    storage: StorageChange,
+) -> Result<(), Failure> {
+    let reader = &runner.reader_for(target);
+    let snapshot = reader.read().await?;
+    let restart = Restart {
+        rolling: RollingRestart {
+            storage: Some(storage),
+            ..select_pods(&reader.situation(&snapshot)?, kind, None, None)
+        },
+        overrides: runner.settings.overrides(),
+    };
+    let rolling = Rolling {
+        runner,
+        reader,
+        restart,
+        consent: None,
+    };
+    let journals = runner.journals(WorkloadRef::of(target.set()?)).await;
+    rolling.check(&snapshot, &journals).await
 }
 
 /// Reads the database, lets `select` choose the pods, and replaces them.

@@ -116,6 +116,26 @@ impl Rolling<'_> {
         runs.rolling.report_end(&runs.snapshot, started.elapsed())
     }
 
+    /// Fails if the planner or the preflight refuses one of the actions.
+    pub(super) async fn check(
+        &self,
+        snapshot: &Snapshot,
+        journals: &Journals<'_>,
+    ) -> Result<(), Failure> {
+        let schedule = match self.schedule(snapshot)? {
+            Ok(schedule) => schedule,
+            Err(refusal) => return Err(Box::pin(self.with_all_obstacles(refusal, snapshot)).await),
+        };
+        let outline = self.outline(snapshot, &schedule, Vec::new()).await?;
+        let runs: Vec<_> = outline.plans().map(Remaining::all).collect();
+        Box::pin(
+            self.runner
+                .preflight(&runs, &self.restart.overrides, journals),
+        )
+        .await?;
+        Ok(())
+    }
+
     /// Whether a switchover has a candidate, but cannot be planned or does not pass the preflight.
     async fn is_switchover_refused(
         &self,

@@ -94,8 +94,7 @@ fn allocation_is_enabled_again_before_the_plan_waits_for_ready_pods() {
             "allocation of replicas is enabled",
             "cluster health is green",
             "db-2 can start",
-            "db-2 is ready on node-4",
-            "3 pods are ready"
+            "db-2 is ready on node-4"
         ]
     );
     // The undo in its order: the member returns to its node, rejoins, and then the setting is
@@ -131,8 +130,7 @@ fn allocation_is_enabled_again_if_nothing_is_copied() {
         last[3..],
         [
             "db-2 is ready on a node other than node-3, with pv-2 attached there",
-            "spec.replicas is 3",
-            "3 pods are ready"
+            "spec.replicas is 3"
         ]
     );
     let pause = plan.downtime().unwrap();

@@ -130,7 +130,6 @@ fn a_replica_goes_to_the_node_with_the_fewest_members() {
         [
             "db-2 can start",
             "db-2 is ready on node-4",
-            "3 pods are ready",
             "db-2 receives WAL"
         ]
     );

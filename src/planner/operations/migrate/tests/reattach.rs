@@ -55,13 +55,14 @@ pub(super) fn network(change: impl FnOnce(&mut TestCluster)) -> TestCluster {
                 mk_attachment(&format!("pv-{ordinal}"), &format!("node-{}", ordinal + 1))
             })
             .collect();
-        let driver = CsiDriver {
+        let driver = |node: &Node| CsiDriver {
             name: DRIVER.to_owned(),
+            node_id: node.meta.name.clone(),
             limit: Some(2),
         };
         let drivers = |node: &Node| CsiNode {
             meta: node.meta.clone(),
-            drivers: vec![driver.clone()],
+            drivers: vec![driver(node)],
         };
         cluster.snapshot.csi_nodes = cluster.snapshot.nodes.iter().map(drivers).collect();
         change(cluster);
@@ -148,7 +149,7 @@ fn a_member_whose_volumes_are_reattached_is_only_evicted() {
         [
             "db-2 is ready on a node other than node-3, with pv-2 attached there",
             "spec.replicas is 3",
-            "3 pods are ready"
+            "db-2 receives WAL"
         ]
     );
     let pause = plan.downtime().unwrap();
@@ -391,8 +392,9 @@ fn every_reason_against_a_node_counts() {
                 .retain(|node| matches!(node.meta.name.as_str(), "node-3" | "node-4"));
             change(cluster);
         });
-        // As in a drain: otherwise a zonal disk would wait for a new node.
+        // Otherwise a zonal disk would wait for a new node, or be copied.
         let request = Migrate {
+            strategy: Strategy::Reattach,
             is_cordoned_first: true,
             ..Migrate::default()
         };
@@ -513,7 +515,7 @@ fn a_strategy_that_a_volume_does_not_support_is_refused() {
     };
     assert_eq!(
         refusal_reasons(&network(|_| ()), &by(Strategy::Copy)),
-        ["unsupported: pv/pv-2 of pvc/data-db-2 is not pinned to a node"]
+        ["unsupported: pv/pv-2 of pvc/data-db-2 can be attached to another node"]
     );
     assert_eq!(
         refusal_reasons(&network(|_| ()), &by(Strategy::Reattach)),
@@ -529,7 +531,7 @@ fn a_strategy_that_a_volume_does_not_support_is_refused() {
     );
     assert_eq!(
         refusal_reasons(&mixed(|_| ()), &by(Strategy::Copy)),
-        ["unsupported: pv/pv-2 of pvc/log-db-2 is not pinned to a node"]
+        ["unsupported: pv/pv-2 of pvc/log-db-2 can be attached to another node"]
     );
     assert_eq!(
         refusal_reasons(&mixed(|_| ()), &by(Strategy::Reattach)),
@@ -604,9 +606,11 @@ fn the_target_of_a_copy_can_use_the_reattached_volumes() {
         refusal_reasons(&nowhere, &Migrate::default()),
         [format!("target: node-1, node-2 and node-4: {kept}")]
     );
-    assert_eq!(
-        refusal_reasons(&nowhere, &to("node-4")),
-        [format!("target: node-4: {kept}")]
+    let plan = plan_migration(&nowhere, "db-2", &to("node-4")).unwrap();
+    let notes = Text::join(&plan.notes, "; ").without_flags();
+    assert!(
+        notes.contains("node-4 cannot attach pvc/log-db-2"),
+        "{notes}"
     );
 }
 

@@ -165,7 +165,7 @@ fn a_member_that_may_have_unreplicated_data_is_not_rebuilt() {
     let follows = refusal_reasons(&network(|_| ()), "db-2");
     assert_eq!(
         follows,
-        ["unsupported: pv/pv-2 of pvc/data-db-2 is not pinned to a node"]
+        ["unsupported: pv/pv-2 of pvc/data-db-2 can be attached to another node"]
     );
 }
 

@@ -26,9 +26,11 @@ fn templates_met(situation: &Situation<'_>, storage: &StorageChange) -> Vec<bool
     templates
         .filter(|template| storage.volume.covers(&template.name))
         .map(|template| {
-            storage
-                .volume
-                .is_met(template.size_bytes, template.class.as_ref())
+            storage.volume.is_met(
+                template.size_bytes,
+                template.class.as_ref(),
+                &template.access_modes,
+            )
         })
         .collect()
 }
@@ -84,6 +86,7 @@ fn is_changed(storage: &StorageChange, claim: &Claim) -> bool {
     storage.volume.is_met(
         claim.requested_bytes.min(claim.capacity_bytes),
         claim.class.as_ref(),
+        &claim.access_modes,
     )
 }
 
@@ -107,9 +110,11 @@ fn unchanged_claims(situation: &Situation<'_>, storage: &StorageChange) -> Vec<S
     claims.extend(orphaned_claims(situation, storage));
     // The request counts, because a file system without a pod grows only at its next mount.
     claims.retain(|claim| {
-        !storage
-            .volume
-            .is_met(claim.requested_bytes, claim.class.as_ref())
+        !storage.volume.is_met(
+            claim.requested_bytes,
+            claim.class.as_ref(),
+            &claim.access_modes,
+        )
     });
     let names = claims
         .iter()
@@ -294,18 +299,18 @@ pub fn storage_notes(
     let values = |prefix: &String| {
         let size = volume
             .bytes
-            .map(|bytes| format!("{prefix}.size={}", quantity(bytes)));
-        list(
-            &size
-                .into_iter()
-                .chain(
-                    volume
-                        .class
-                        .iter()
-                        .map(|class| format!("{prefix}.storageClass={class}")),
-                )
-                .collect::<Vec<_>>(),
-        )
+            .map(|bytes| format!("size={}", quantity(bytes)));
+        let class = volume
+            .class
+            .as_ref()
+            .map(|class| format!("storageClass={class}"));
+        let mode = volume
+            .access_mode
+            .map(|mode| format!("accessModes[0]={mode}"));
+        let values = [size, class, mode].into_iter().flatten();
+        list(&Vec::from_iter(
+            values.map(|value| format!("{prefix}.{value}")),
+        ))
     };
     let field = match set
         .plain_claims
