@@ -76,7 +76,7 @@ fn a_replica_is_migrated_while_clients_write(namespace: &Namespace) {
         ),
         (
             &["migrate", "db-2", "--strategy", "copy"],
-            &["is not pinned to a node"],
+            &["can be attached to another node"],
         ),
     ] {
         namespace.refuses(arguments, expected);
