@@ -197,7 +197,7 @@ fn a_member_without_a_shell_is_migrated(namespace: &Namespace) {
     namespace.refuses(&["migrate", "etcd-1"], &["would cost the quorum"]);
     namespace.refuses(
         &["migrate", "etcd-1", "--allow", "redundancy"],
-        &["--helper-image"],
+        &["helper pods use the image busybox"],
     );
     let done = migrate_member(
         namespace,
