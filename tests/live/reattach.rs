@@ -193,7 +193,15 @@ fn an_interrupted_migration_is_resumed_on_the_only_schedulable_node(namespace: &
     run("kubectl", &["cordon", other]).ok();
 
     let moving = eventually("a migration that starts", || {
-        let mut moving = Running::begin(namespace, &["migrate", "db-2", "--to", &target, "--yes"]);
+        let migrate = [
+            "migrate",
+            "db-2",
+            "--to",
+            &target,
+            "--allow=redundancy",
+            "--yes",
+        ];
+        let mut moving = Running::begin(namespace, &migrate);
         if moving.prints("#/# wait for db-2") {
             Ok(moving)
         } else {
