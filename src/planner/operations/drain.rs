@@ -477,8 +477,8 @@ pub(in crate::planner) fn check_eviction(
     found
 }
 
-/// The reasons against a member being down together with those of its database that are stopped
-/// `earlier`.
+/// The reasons against a member being down together with the members of its database that are
+/// stopped `earlier`.
 fn check_together(
     situation: &Situation<'_>,
     row: &Row,

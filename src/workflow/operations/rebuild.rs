@@ -87,7 +87,7 @@ async fn rebuild_one(
     member.run(set, &request).await
 }
 
-/// Continues with those of the `members` that are still fenced after the run of `plan`.
+/// Continues with the `members` that are still fenced after the run of `plan`.
 pub(super) async fn resume(
     runner: Runner<'_>,
     plan: &Plan,
